@@ -17,6 +17,7 @@ use std::{env, fs, thread};
 use anyhow::{Context as _, Result, ensure};
 use raft_tui::recording::{Block, Record, Recording, SessionRecorder, TimedRecord};
 use raft_tui::util::codec;
+use raft_tui::util::time::ClusterDuration;
 use xxhash_rust::xxh3::xxh3_64;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -43,19 +44,21 @@ fn postpone(timed: &mut TimedRecord, ms: u64) {
     timed.at_ms += ms;
     let mut times = Vec::new();
     match &mut timed.record {
-        Record::Event(event) => times.push(&mut event.at_us),
+        Record::Event(event) => times.push(&mut event.at),
         Record::View(view) => {
-            times.extend([&mut view.now_us, &mut view.real_us, &mut view.unix_us]);
+            times.push(&mut view.now);
+            view.real_now += Duration::from_millis(ms);
+            view.unix_time += Duration::from_millis(ms);
             for node in &mut view.nodes {
-                times.push(&mut node.reported_us);
-                times.extend(node.environment.links.iter_mut().filter_map(|link| link.last_received_us.as_mut()));
-                times.extend(node.sent.iter_mut().flat_map(|sent| sent.due_us.iter_mut().chain([&mut sent.sent_us])));
+                times.push(&mut node.reported_at);
+                times.extend(node.environment.links.iter_mut().filter_map(|link| link.last_received.as_mut()));
+                times.extend(node.sent.iter_mut().flat_map(|sent| sent.due_at.iter_mut().chain([&mut sent.sent_at])));
             }
         }
         _ => {}
     }
-    for us in times {
-        *us += ms * 1_000;
+    for time in times {
+        *time += ClusterDuration::from_millis(ms);
     }
 }
 
@@ -87,7 +90,7 @@ fn extend_to_an_hour(file: &Path) -> Result<Vec<u8>> {
         {
             if is_format_2 {
                 bytes.extend(format_2_block(
-                    [block.first_ms + ms, block.last_ms + ms, block.last_us + ms * 1_000],
+                    [block.first_ms + ms, block.last_ms + ms, block.last_at.as_micros() + ms * 1_000],
                     records,
                 )?);
             }

@@ -49,7 +49,7 @@ const REWINDS: (u64, usize) = (100_000, 200);
 /// Estimates the number of events so far, as received messages plus ticks.
 fn events(view: &ClusterView) -> u64 {
     let messages = |node: &NodeView| node.native.as_ref().map_or(0, |own| own.metrics.messages_in);
-    view.nodes.iter().map(messages).sum::<u64>() + view.now_us / TICK_US * view.nodes.len() as u64
+    view.nodes.iter().map(messages).sum::<u64>() + view.now.as_micros() / TICK_US * view.nodes.len() as u64
 }
 
 async fn ask(session: &mut Session, line: &str) -> Answer {
@@ -72,7 +72,7 @@ fn rewinds((wanted, instants): (u64, usize)) {
         // Wait before rewinding, as a user would. The simulator uses idle time to prepare earlier
         // states.
         tokio::time::sleep(Duration::from_secs(if instants > 10 { 40 } else { 1 })).await;
-        let end_us = session.view.borrow().now_us;
+        let end_us = session.view.borrow().now.as_micros();
         let mut rng = Rng::new(1);
         let mut took_ms = Vec::new();
         for number in 0..instants {

@@ -17,6 +17,7 @@ mod support {
 }
 
 use raft_tui::engine::native;
+use raft_tui::model::Pace;
 use raft_tui::node::ClientOutcome;
 use std::fmt;
 use std::io::Write as _;
@@ -190,7 +191,7 @@ fn load_in_process(runtime: &Runtime, disks: &Disks, clients: u64, size: &Size) 
         let spec = Spec { disks: disks.clone(), ..Spec::new(NODES).real_time() };
         let (session, guard) = native::start(spec).expect("a cluster starts");
         session.request(wait(Condition::Leader), None).await.expect("the system under test should be running");
-        let warm = Operation::Load { per_second: 1_000, duration_us: Some(size.warm_up.as_micros() as u64) };
+        let warm = Operation::Load { per_second: 1_000, duration: Some(Pace::REAL.to_cluster(size.warm_up)) };
         session.request(warm, None).await.expect("the system under test should be running");
         let mut json = Vec::new();
         let loaded = load::run(session, &parsed.load, &mut json, &mut std::io::sink(), &ShutdownSignal::never()).await;
@@ -201,7 +202,7 @@ fn load_in_process(runtime: &Runtime, disks: &Disks, clients: u64, size: &Size) 
 }
 
 fn wait(condition: Condition) -> Operation {
-    Operation::Wait { condition, timeout_us: TIMEOUT.as_micros() as u64 }
+    Operation::Wait { condition, timeout: TIMEOUT }
 }
 
 /// Measures the latency of a small synced write in the directory that the nodes use.

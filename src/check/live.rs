@@ -21,6 +21,7 @@ use crate::model::node_view::term_at;
 pub use crate::model::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
 use crate::raft::{Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Status, Term};
 use crate::util::queue_map::QueueMap;
+use crate::util::time::ClusterTime;
 
 /// The maximum number of observations kept of each kind, such as committed entries. The oldest are
 /// dropped first.
@@ -173,7 +174,11 @@ impl LiveChecker {
         state.checks = state.checks.saturating_add(1);
         if let (Err(violation), None) = (result, &state.violated) {
             let Violation { evidence, .. } = *violation;
-            state.violated = Some(SafetyVerdict::Violated { evidence, node: node.into(), at_us: self.now_us });
+            state.violated = Some(SafetyVerdict::Violated {
+                evidence,
+                node: node.into(),
+                at: ClusterTime::from_micros(self.now_us),
+            });
         }
     }
 

@@ -10,7 +10,6 @@
 //! Every function returns complete lines without terminal control characters.
 
 use std::borrow::Cow;
-use std::time::Duration;
 
 use serde::Serialize;
 
@@ -27,6 +26,7 @@ use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 use crate::tui::glyphs::{self, Glyphs};
 use crate::util::text::{clip, is_safe, utc};
+use crate::util::time::{ClusterDuration, UnixTime};
 use crate::util::units::{clock, counted};
 
 /// Each response repeats its command. The command is clipped to this many terminal cells.
@@ -89,16 +89,16 @@ impl LineFormat {
     }
 
     /// Formats an event, or returns `None` if the event is not shown. `returned` describes a node that
-    /// is running again, and `unix_us` is the wall-clock time.
+    /// is running again, and `unix_time` is the wall-clock time.
     pub(crate) fn event(
         self,
         cluster_event: &ClusterEvent,
         returned: Option<String>,
-        unix_us: Option<u64>,
+        unix_time: Option<UnixTime>,
     ) -> Option<String> {
         let text = describe_event(cluster_event).or(returned)?;
         Some(match self {
-            Self::Text | Self::AsciiText => format!("{} {}", clock(cluster_event.at_us), self.transliterate(&text)),
+            Self::Text | Self::AsciiText => format!("{} {}", clock(cluster_event.at), self.transliterate(&text)),
             Self::Json => {
                 let (node, term, what) = match &cluster_event.kind {
                     ClusterEventKind::Node { node, event } => {
@@ -114,14 +114,14 @@ impl LineFormat {
                         (None, None, format!("dropped {from}>{to} {kind} {count}"))
                     }
                     ClusterEventKind::Clock { .. } => (None, None, "clock".to_owned()),
-                    ClusterEventKind::Outage(outage) => (None, None, format!("outage {}", outage.duration_us)),
+                    ClusterEventKind::Outage(outage) => (None, None, format!("outage {}", outage.duration.as_micros())),
                     ClusterEventKind::LostElection { term, .. } => (None, Some(term.0), "lost election".to_owned()),
                     ClusterEventKind::LeaderGone { .. } => (None, None, "leader gone".to_owned()),
                     ClusterEventKind::Forecast { .. } => (None, None, "forecast".to_owned()),
                 };
                 let finding = match &cluster_event.kind {
-                    ClusterEventKind::Finding { kind, lasted_us, .. } => {
-                        Some(FindingChange { kind: safe(kind), lasted_us: *lasted_us })
+                    ClusterEventKind::Finding { kind, lasted, .. } => {
+                        Some(FindingChange { kind: safe(kind), lasted_us: lasted.map(ClusterDuration::as_micros) })
                     }
                     _ => None,
                 };
@@ -130,8 +130,8 @@ impl LineFormat {
                     e: "event",
                     version: VERSION,
                     number: cluster_event.number,
-                    at_us: cluster_event.at_us,
-                    at: unix_us.map(|us| utc(Duration::from_micros(us))),
+                    at_us: cluster_event.at.as_micros(),
+                    at: unix_time.map(|at| utc(at.since_start())),
                     severity: severity(cluster_event).name(),
                     node: node.map(|node| node.to_string()),
                     term,
@@ -178,8 +178,8 @@ impl LineFormat {
                 );
                 object.forecast = forecast;
                 match answer {
-                    Answer::Client { outcome, node, elapsed_us } => {
-                        object.add_outcome(outcome, *node, *elapsed_us, commands);
+                    Answer::Client { outcome, node, elapsed } => {
+                        object.add_outcome(outcome, *node, elapsed.as_micros(), commands);
                     }
                     Answer::Status(view) => object.status = Some(StatusDocument::for_answer(view)),
                     Answer::Done(_) => {}

@@ -5,6 +5,7 @@ use time::format_description::well_known::Rfc3339;
 
 use crate::model::values::{self, ValueError};
 use crate::tui::seek::Seek;
+use crate::util::time::ClusterTime;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
@@ -31,7 +32,11 @@ impl Moment {
 /// cluster's clock was slowed down or stopped.
 pub(super) fn parse_position(text: &str) -> Result<Seek, ValueError> {
     let us = values::duration(text)?;
-    Ok(if text.contains(':') && text.contains('.') { Seek::At(us) } else { Seek::By((us / 1_000).cast_signed()) })
+    Ok(if text.contains(':') && text.contains('.') {
+        Seek::At(ClusterTime::from_micros(us))
+    } else {
+        Seek::By((us / 1_000).cast_signed())
+    })
 }
 
 /// A time of day, with or without a date.

@@ -207,7 +207,7 @@ impl Plain {
         // one at a time, so such an operation would also block the `resume` that it waits for.
         let takes_time = matches!(
             operation,
-            Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { duration_us: Some(_), .. }
+            Operation::Submit { .. } | Operation::Read { .. } | Operation::Load { duration: Some(_), .. }
         );
         if takes_time && self.view.borrow().stopped {
             return self.refuse(&input_line, "the cluster's clock is stopped: `resume` first");
@@ -275,8 +275,8 @@ impl Plain {
                 if let ClusterEventKind::Node { event, .. } = &cluster_event.kind {
                     self.has_violation |= matches!(event.kind, EventKind::Violated { .. });
                 }
-                let unix_us = self.view.borrow().unix_us_at(cluster_event.at_us);
-                for line in self.repeats.lines(&cluster_event, unix_us) {
+                let unix_time = self.view.borrow().unix_time_at(cluster_event.at);
+                for line in self.repeats.lines(&cluster_event, unix_time) {
                     self.print_event(line);
                 }
                 false

@@ -16,6 +16,7 @@ use crate::recording::file::{Loading, RecordingError};
 use crate::recording::{Block, Record, Recording};
 use crate::tui::seek::Seek;
 use crate::util::text::utc;
+use crate::util::time::UnixTime;
 
 /// The most that is loaded from a directory at once.
 const JOINED_BYTES: u64 = 32 << 20;
@@ -177,7 +178,7 @@ fn find(path: &Path, files: &[Segment], clock: ClockTime) -> anyhow::Result<Open
 fn view_times(blocks: &[Block]) -> impl DoubleEndedIterator<Item = (u64, u64)> {
     let records = blocks.iter().flat_map(|block| block.records().unwrap_or_default());
     records.filter_map(|timed| match timed.record {
-        Record::View(view) if view.unix_us > 0 => Some((view.unix_us / 1_000, timed.at_ms)),
+        Record::View(view) if view.unix_time > UnixTime::ZERO => Some((view.unix_time.as_millis(), timed.at_ms)),
         _ => None,
     })
 }

@@ -10,11 +10,12 @@ use super::lines::LineFormat;
 use crate::model::narrate::{ElectionRetry, Returns, describe_event, election_retry};
 use crate::model::{ClusterEvent, ClusterEventKind};
 use crate::raft::{NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 use crate::util::units::clock;
 
 /// An event no longer counts as a repeat if this much cluster time has passed since it last
 /// occurred.
-const SERIES_GAP_US: u64 = 1_000_000;
+const SERIES_GAP: ClusterDuration = ClusterDuration::from_secs(1);
 
 /// A repeating event is printed again each time its count has grown by this factor.
 const PRINT_FACTOR: u64 = 4;
@@ -26,8 +27,8 @@ const SERIES_MAX: usize = 256;
 struct Series {
     term: Term,
     text: String,
-    since_us: u64,
-    last_us: u64,
+    since: ClusterTime,
+    last_at: ClusterTime,
     count: u64,
     printed: u64,
 }
@@ -38,7 +39,7 @@ impl Series {
             return None;
         }
         self.printed = self.count;
-        Some(format!("{} {} (no. {} since {})", clock(self.last_us), self.text, self.count, clock(self.since_us)))
+        Some(format!("{} {} (no. {} since {})", clock(self.last_at), self.text, self.count, clock(self.since)))
     }
 }
 
@@ -55,9 +56,9 @@ impl EventCollapser {
         Self { form, returns: Returns::new(), series: BTreeMap::new() }
     }
 
-    /// Returns the lines to print for an event. `unix_us` is the wall-clock time, if known.
-    pub(crate) fn lines(&mut self, event: &ClusterEvent, unix_us: Option<u64>) -> Vec<String> {
-        let line = self.form.event(event, self.returns.describe(event), unix_us);
+    /// Returns the lines to print for an event. `unix_time` is the wall-clock time, if known.
+    pub(crate) fn lines(&mut self, event: &ClusterEvent, unix_time: Option<UnixTime>) -> Vec<String> {
+        let line = self.form.event(event, self.returns.describe(event), unix_time);
         if self.form == LineFormat::Json {
             return line.into_iter().collect();
         }
@@ -99,20 +100,20 @@ impl EventCollapser {
         event: &ClusterEvent,
         line: String,
     ) -> Vec<String> {
-        let at_us = event.at_us;
+        let at = event.at;
         if let Some(series) = self.series.get_mut(&(node, kind))
             && series.term == term
-            && at_us.saturating_sub(series.last_us) < SERIES_GAP_US
+            && at.since(series.last_at) < SERIES_GAP
         {
             series.count += 1;
-            series.last_us = at_us;
+            series.last_at = at;
             series.text = describe_event(event).unwrap_or_default();
             let printed =
                 if series.count >= series.printed.saturating_mul(PRINT_FACTOR) { series.line() } else { None };
             return printed.into_iter().collect();
         }
         let text = describe_event(event).unwrap_or_default();
-        let series = Series { term, text, since_us: at_us, last_us: at_us, count: 1, printed: 1 };
+        let series = Series { term, text, since: at, last_at: at, count: 1, printed: 1 };
         let mut lines = if self.series.len() < SERIES_MAX { Vec::new() } else { self.end(None) };
         let former = self.series.insert((node, kind), series);
         lines.extend(former.and_then(|mut former| former.line()));
@@ -123,7 +124,7 @@ impl EventCollapser {
     fn end(&mut self, node: Option<NodeId>) -> Vec<String> {
         let of_node = |(of, _): &(NodeId, ElectionRetry), _: &mut Series| node.is_none_or(|node| node == *of);
         let mut ended: Vec<_> = self.series.extract_if(.., of_node).map(|(_, series)| series).collect();
-        ended.sort_by_key(|series| series.last_us);
+        ended.sort_by_key(|series| series.last_at);
         ended.iter_mut().filter_map(Series::line).collect()
     }
 }

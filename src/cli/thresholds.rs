@@ -60,20 +60,16 @@ fn free_space(text: &str) -> Result<u64, values::ValueError> {
     text.parse::<u32>().map(|mib| u64::from(mib) << 20).or_else(|_| values::size(text))
 }
 
-fn micros(time: Duration) -> u64 {
-    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
-}
-
 impl Thresholds {
     pub(crate) fn limits(&self, members: Option<u64>) -> Limits {
         Limits {
             members,
             lag: Bounds { warning: self.lag_warning, critical: self.lag_critical },
-            seen_us: Bounds { warning: self.seen_warning.map(micros), critical: self.seen_critical.map(micros) },
+            seen: Bounds { warning: self.seen_warning, critical: self.seen_critical },
             certificate_days: self.certificate_warning.map(i64::from),
-            sync_us: self.sync_warning.map(micros),
+            sync: self.sync_warning,
             free_bytes: self.disk_warning,
-            clock_us: self.clock_warning.map(micros),
+            clock: self.clock_warning,
         }
     }
 }

@@ -178,8 +178,8 @@ impl Client {
 
     /// Unlocks the session for administration. Every server records that in its audit log.
     pub(super) async fn arm(&self) -> Result<(), Failure> {
-        let duration_us = ARM_DURATION.as_micros() as u64;
-        let operation = Operation::Arm { access: Access::Operator, duration_us, reason: "library client".to_owned() };
+        let operation =
+            Operation::Arm { access: Access::Operator, duration: ARM_DURATION, reason: "library client".to_owned() };
         match self.session.request(operation, Some(ARM_TIMEOUT)).await {
             Ok(Answer::Done(_)) => Ok(()),
             Ok(answer) => Err(self.failure(&answer)),

@@ -101,7 +101,7 @@ impl Cluster {
     }
 
     async fn wait(&self, condition: Condition, timeout: Duration) -> Result<(), OperationError> {
-        self.operate(Operation::Wait { condition, timeout_us: timeout.as_micros() as u64 }).await
+        self.operate(Operation::Wait { condition, timeout }).await
     }
 
     /// Crashes a node as in a power failure, discarding its unsynced writes.

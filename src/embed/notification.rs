@@ -65,7 +65,7 @@ impl Notification {
             _ => NotificationKind::Other,
         };
         let text = narrate::describe_event(event)?;
-        Some(Self { at: Duration::from_micros(event.at_us), kind, text })
+        Some(Self { at: Duration::from_micros(event.at.as_micros()), kind, text })
     }
 }
 

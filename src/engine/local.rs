@@ -31,6 +31,7 @@ use crate::transport::net::{BoxFuture, Tcp};
 use crate::util::durable;
 use crate::util::process::ProcessGroup;
 use crate::util::text::{clip, sanitize};
+use crate::util::time::RealTime;
 
 const CAPABILITIES: Capabilities = Capabilities {
     nudge: Supported::No("only raft-tui's own nodes can be made to time out or take a snapshot"),
@@ -327,11 +328,8 @@ impl ProcessStatus for LocalCluster {
         let process = self.processes.get(&view.id)?;
         // A member counts as starting until it responds. An etcd member responds only once it has
         // joined a majority.
-        let has_answered = view
-            .connection
-            .as_ref()
-            .and_then(|reach| reach.age_us)
-            .is_some_and(|us| Duration::from_micros(us) < process.started.elapsed());
+        let has_answered =
+            view.connection.as_ref().and_then(|reach| reach.age).is_some_and(|age| age < process.started.elapsed());
         process.state.clone().or_else(|| (!has_answered).then_some(RunState::Starting))
     }
 
@@ -359,7 +357,7 @@ impl ProcessControl for LocalCluster {
         if self.supervisor.kill_and_wait(node)
             && let Some(process) = self.processes.get_mut(&node)
         {
-            process.state = Some(RunState::Crashed { at_us: self.clock.now().as_micros() });
+            process.state = Some(RunState::Crashed { at: RealTime::from_micros(self.clock.now().as_micros()) });
         }
     }
 

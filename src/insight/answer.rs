@@ -1,6 +1,7 @@
 //! Answers `why`, from the list of findings and the diagnosis of the topic.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use super::assess::assess;
 use super::diagnose::next_step::NextStep;
@@ -112,13 +113,13 @@ fn about_cluster(view: &ClusterView, groups: Option<&SurveyResult>, findings: Ve
 /// States the time of another engine's syncs, which can slow writes although it is below the threshold.
 fn slowest_sync(view: &ClusterView) -> Option<String> {
     let running = view.nodes.iter().filter(|node| node.is_running() && view.is_polled());
-    let (us, node) = running.filter_map(|node| Some((sync_us(node)?, node.id))).max()?;
-    Some(format!("a disk sync takes up to {}, on {node}", duration(us)))
+    let (slowest, node) = running.filter_map(|node| Some((sync(node)?, node.id))).max()?;
+    Some(format!("a disk sync takes up to {}, on {node}", duration(slowest)))
 }
 
-fn sync_us(node: &NodeView) -> Option<u64> {
-    let stored_us = node.vitals.figures.get(&Figure::DiskWrite).map(|us| *us as u64);
-    node.vitals.recent_sync_us.or(node.vitals.sync.p50_us).or(stored_us)
+fn sync(node: &NodeView) -> Option<Duration> {
+    let stored = node.vitals.figures.get(&Figure::DiskWrite).map(|us| Duration::from_micros(*us as u64));
+    node.vitals.recent_sync.or(node.vitals.sync.p50).or(stored)
 }
 
 /// Says how long the leader takes for requests, if that is long enough for clients to notice.

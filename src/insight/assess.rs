@@ -15,6 +15,7 @@ use super::text::reason::{describe_problems, is_alike};
 use super::verdict::is_electing;
 use crate::model::{AlarmKind, ClusterView, NodeView, RunState};
 use crate::raft::{NodeId, format_node_ids};
+use crate::util::time::ClusterDuration;
 
 /// The most lines of evidence for one finding. Further lines are replaced by a count.
 const EVIDENCE_MAX: usize = 8;
@@ -45,7 +46,7 @@ pub fn assess(view: &ClusterView, groups: Option<&SurveyResult>) -> Assessment {
 
 /// Whether the session has yet to confirm a finding.
 pub(super) fn is_in_doubt(finding: &Finding, view: &ClusterView) -> bool {
-    finding.confirm_us > 0 && view.doubts.contains_key(&finding.members().first().copied())
+    finding.confirm_after > ClusterDuration::ZERO && view.doubts.contains_key(&finding.members().first().copied())
 }
 
 impl Assessment {

@@ -7,18 +7,23 @@
 //! Report ages are measured against the newest report, so that a console that loses its network
 //! does not diagnose a cluster failure.
 
+use std::time::Duration;
+
 use super::diagnose::reason::NodeProblem;
+use crate::model::Pace;
+use crate::model::TICK;
 use crate::model::timing::{LONGEST_ELECTION, STOPPED_TIMER, Timeouts};
 use crate::model::{
-    Backlog, ClusterView, ConnectFailure, Hosting, NodeView, PeerContact, ReadProbe, RunState, STALLED_US, impact,
+    Backlog, ClusterView, ConnectFailure, Hosting, NodeView, PeerContact, ReadProbe, RunState, STALLED, impact,
 };
-use crate::raft::{NodeId, Role, TICK_US, format_node_ids};
+use crate::raft::{NodeId, Role, format_node_ids};
+use crate::util::time::ClusterDuration;
 
 /// The real-time age at which a report is outdated. Streaming nodes report every 50 ms.
-const STALE_REPORT_US: u64 = 1_000_000;
+const STALE_REPORT: Duration = Duration::from_secs(1);
 
 /// The number of poll intervals after which a polled member's report is outdated.
-const STALE_REPORT_POLLS: u64 = 3;
+const STALE_REPORT_POLLS: u32 = 3;
 
 /// A disk is slow if its median sync time reaches the election timeout divided by this value. That
 /// threshold is about one heartbeat interval.
@@ -32,9 +37,9 @@ const EXHAUSTIVE_VOTERS_MAX: usize = 9;
 pub enum Presence {
     /// The node is running and participating in Raft.
     Up,
-    /// The node may be running, but has not responded to its leader for `for_us` of cluster time.
+    /// The node may be running, but has not responded to its leader for `lasted` of cluster time.
     Silent {
-        for_us: u64,
+        lasted: ClusterDuration,
     },
     /// Neither this console nor a leader has recent information about the node.
     NoData,
@@ -74,44 +79,45 @@ impl Presence {
 pub(super) struct Evidence<'a> {
     pub(super) view: &'a ClusterView,
     /// Real time since the newest report of any node; `None` before the first.
-    pub(super) silent_us: Option<u64>,
+    pub(super) newest_report_age: Option<Duration>,
     /// The longest election timeout. A healthy cluster never goes longer without a leader or a
     /// commit.
-    pub(super) max_election_timeout_us: u64,
+    pub(super) max_election_timeout: ClusterDuration,
     /// The age at which a report is outdated.
-    pub(super) stale_after_us: u64,
+    pub(super) stale_after: Duration,
 }
 
-pub(super) fn age_us(node: &NodeView) -> u64 {
-    node.connection.as_ref().and_then(|connection| connection.age_us).unwrap_or(0)
+pub(super) fn report_age(node: &NodeView) -> Duration {
+    node.connection.as_ref().and_then(|connection| connection.age).unwrap_or_default()
 }
 
 impl<'a> Evidence<'a> {
     pub(super) fn of(view: &'a ClusterView) -> Self {
         let reported = view.nodes.iter().filter(|node| node.role.is_some() && may_run(node));
-        let interval_us = view.nodes.iter().filter_map(|node| Some(node.vitals.polling.as_ref()?.interval_us)).max();
+        let interval = view.nodes.iter().filter_map(|node| Some(node.vitals.polling.as_ref()?.interval)).max();
         Self {
             view,
-            stale_after_us: STALE_REPORT_US.max(STALE_REPORT_POLLS.saturating_mul(interval_us.unwrap_or(0))),
-            silent_us: reported.map(age_us).min(),
-            max_election_timeout_us: LONGEST_ELECTION.of(impact::usual_election_timeout(&view.nodes) * TICK_US),
+            stale_after: STALE_REPORT.max(STALE_REPORT_POLLS * interval.unwrap_or_default()),
+            newest_report_age: reported.map(report_age).min(),
+            max_election_timeout: LONGEST_ELECTION.of(impact::usual_election_timeout(&view.nodes) * TICK),
         }
     }
 
-    /// Converts a multiple of the cluster's election timeout to microseconds.
-    pub(super) const fn timeouts_us(&self, timeouts: Timeouts) -> u64 {
-        timeouts.of(self.max_election_timeout_us / 2)
+    /// Returns a multiple of the cluster's election timeout.
+    pub(super) fn timeouts(&self, timeouts: Timeouts) -> ClusterDuration {
+        timeouts.of(self.max_election_timeout / 2)
     }
 
     /// Whether the cluster's state is known: a node has reported recently, or all nodes are known
     /// to be stopped.
     pub(super) fn is_known(&self) -> bool {
         let all_are_gone = || self.view.nodes.iter().all(|node| self.presence(node).is_gone());
-        self.silent_us.map_or_else(|| !self.view.nodes.is_empty() && all_are_gone(), |_| self.has_current_report())
+        self.newest_report_age
+            .map_or_else(|| !self.view.nodes.is_empty() && all_are_gone(), |_| self.has_current_report())
     }
 
     pub(super) fn has_current_report(&self) -> bool {
-        self.silent_us.is_some_and(|us| us < self.stale_after_us)
+        self.newest_report_age.is_some_and(|age| age < self.stale_after)
             && self.reporting().next().is_some()
             && !self.is_hidden_by_route()
             && !self.is_still_connecting()
@@ -121,9 +127,12 @@ impl<'a> Evidence<'a> {
     /// Whether a console that has just attached to our own nodes has yet to hear from the leader or
     /// from a majority. Over a slow route, the first connections take seconds.
     fn is_still_connecting(&self) -> bool {
-        const CONNECTING_US_MAX: u64 = 20_000_000;
+        const CONNECTING_TIME_MAX: Duration = Duration::from_secs(20);
         let view = self.view;
-        if view.session.hosting != Hosting::Attached || view.is_polled() || view.real_us > CONNECTING_US_MAX {
+        if view.session.hosting != Hosting::Attached
+            || view.is_polled()
+            || view.real_now.since_start() > CONNECTING_TIME_MAX
+        {
             return false;
         }
         let is_awaited = |id| {
@@ -142,25 +151,24 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the real time between the node's report and the newest report of any node.
-    fn report_lag_us(&self, node: &NodeView) -> u64 {
-        age_us(node).saturating_sub(self.silent_us.unwrap_or(0))
+    fn real_report_lag(&self, node: &NodeView) -> Duration {
+        report_age(node).saturating_sub(self.newest_report_age.unwrap_or_default())
     }
 
     /// Converts a duration from real time to cluster time.
-    fn cluster_us(&self, real_us: u64) -> u64 {
-        let pace = self.view.pace;
-        real_us.saturating_mul(u64::from(pace.cluster)) / u64::from(pace.real).max(1)
+    pub(super) fn to_cluster(&self, real: Duration) -> ClusterDuration {
+        self.view.pace.to_cluster(real)
     }
 
     /// Returns the cluster time between the node's report and the newest report of any node.
-    pub(super) fn report_lag_cluster_us(&self, node: &NodeView) -> u64 {
-        self.cluster_us(self.report_lag_us(node))
+    pub(super) fn report_lag(&self, node: &NodeView) -> ClusterDuration {
+        self.to_cluster(self.real_report_lag(node))
     }
 
     /// Whether a node's last report is current. A single failed poll invalidates a polled report.
     pub(super) fn is_reporting(&self, node: &NodeView) -> bool {
         let has_poll_failed = node.vitals.polling.is_some() && matches!(node.run_state, RunState::Unreachable { .. });
-        node.role.is_some() && may_run(node) && !has_poll_failed && self.report_lag_us(node) < self.stale_after_us
+        node.role.is_some() && may_run(node) && !has_poll_failed && self.real_report_lag(node) < self.stale_after
     }
 
     pub(super) fn reporting(&self) -> impl Iterator<Item = &'a NodeView> + '_ {
@@ -186,20 +194,20 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the cluster time since the leader last received a message from `node`, if known.
-    pub(super) fn silence_us(&self, node: NodeId) -> Option<u64> {
+    pub(super) fn silence(&self, node: NodeId) -> Option<ClusterDuration> {
         let leader = self.leader()?;
-        let silent_us = leader.follower(node)?.silent_us?;
+        let silence = leader.follower(node)?.silence?;
         // Add the time since the leader's report, unless the leader is polled. Messages may have
         // arrived since the last poll.
-        let since_us = if leader.vitals.polling.is_some() { 0 } else { self.report_lag_cluster_us(leader) };
-        Some(silent_us.saturating_add(since_us))
+        let since = if leader.vitals.polling.is_some() { ClusterDuration::ZERO } else { self.report_lag(leader) };
+        Some(silence + since)
     }
 
     /// Returns the cluster time since a leader was last in contact with a majority, if known.
-    pub(super) fn since_leader_us(&self) -> Option<u64> {
+    pub(super) fn since_leader(&self) -> Option<ClusterDuration> {
         let since = |node: &NodeView| {
-            let since_us = node.vitals.since_leader_us?;
-            Some(since_us.saturating_add(self.report_lag_cluster_us(node)))
+            let since = node.vitals.since_leader?;
+            Some(since + self.report_lag(node))
         };
         // For a follower, use the report of its leader if possible. That report is more accurate,
         // even if the leader has since stepped down.
@@ -211,10 +219,10 @@ impl<'a> Evidence<'a> {
     }
 
     /// Returns the age of the oldest uncommitted entry, in cluster time.
-    pub(super) fn uncommitted_us(&self) -> Option<u64> {
+    pub(super) fn uncommitted_for(&self) -> Option<ClusterDuration> {
         let commit_source = self.commit_source()?;
-        let Backlog::Waiting(since_us) = commit_source.vitals.backlog else { return None };
-        Some(since_us.saturating_add(self.report_lag_cluster_us(commit_source)))
+        let Backlog::Waiting(since) = commit_source.vitals.backlog else { return None };
+        Some(since + self.report_lag(commit_source))
     }
 
     pub(super) fn presence(&self, node: &NodeView) -> Presence {
@@ -233,8 +241,8 @@ impl<'a> Evidence<'a> {
         if self.may_have_just_stopped(node) {
             return Presence::NoData;
         }
-        match self.silence_us(node.id) {
-            Some(for_us) if for_us > self.max_election_timeout_us => Presence::Silent { for_us },
+        match self.silence(node.id) {
+            Some(lasted) if lasted > self.max_election_timeout => Presence::Silent { lasted },
             // The leader has heard from the node recently. Do not rely on this if the console polls
             // the leader, because polled counters are slow to reveal a lost member.
             Some(_) if self.leader().is_some_and(|leader| leader.vitals.polling.is_none()) => Presence::Up,
@@ -249,20 +257,21 @@ impl<'a> Evidence<'a> {
     /// Whether a leader has closed its port, and no follower has heard from it since. Followers go
     /// on naming a dead leader until their election timeouts expire.
     fn may_have_just_stopped(&self, node: &NodeView) -> bool {
-        let RunState::Unreachable { since_us, .. } = node.run_state else { return false };
+        let RunState::Unreachable { since, .. } = node.run_state else { return false };
         let is_closed = matches!(node.failure(), Some(ConnectFailure::Refused | ConnectFailure::Other));
         if !is_closed || node.indirect().is_out_of_reach || !self.is_followed(node.id) {
             return false;
         }
-        let lost_us = self.view.real_us.saturating_sub(since_us);
-        let timeout_us = self.max_election_timeout_us;
+        let lost = Pace::REAL.to_cluster(self.view.real_now.since(since));
+        let timeout = self.max_election_timeout;
         let has_heard = |follower: &NodeView| {
+            let age = Pace::REAL.to_cluster(report_age(follower));
             if follower.vitals.polling.is_some() {
-                return lost_us > timeout_us + age_us(follower).min(timeout_us / 4);
+                return lost > timeout + age.min(timeout / 4);
             }
             // A console that has just started must allow for the time between two heartbeats.
-            let limit_us = if node.role.is_some() { lost_us } else { lost_us.max(timeout_us / 4) };
-            follower.vitals.since_leader_us.is_some_and(|us| us.saturating_add(age_us(follower)) < limit_us)
+            let limit = if node.role.is_some() { lost } else { lost.max(timeout / 4) };
+            follower.vitals.since_leader.is_some_and(|since_leader| since_leader + age < limit)
         };
         !self.reporting().any(|other| other.id != node.id && other.leader == Some(node.id) && has_heard(other))
     }
@@ -276,7 +285,7 @@ impl<'a> Evidence<'a> {
 
     /// Whether a polled member has been without a leader for longer than an election takes.
     pub(super) fn is_leaderless(&self, node: &NodeView) -> bool {
-        let is_overdue = node.vitals.since_leader_us.is_some_and(|us| us > self.max_election_timeout_us);
+        let is_overdue = node.vitals.since_leader.is_some_and(|since| since > self.max_election_timeout);
         node.vitals.polling.is_some() && self.is_reporting(node) && is_overdue
     }
 
@@ -298,40 +307,42 @@ impl<'a> Evidence<'a> {
         if !self.is_reporting(node) {
             return None;
         }
-        if limits.sync_us.is_none()
-            && let Some(us) = self.slow_median_us(node)
+        if limits.sync.is_none()
+            && let Some(latency) = self.slow_median(node)
         {
-            return Some(NodeProblem::SlowSync { us, is_p99: false });
+            return Some(NodeProblem::SlowSync { latency, is_p99: false });
         }
-        let us = node.vitals.sync.p99_us.filter(|us| *us > limits.max_sync_us())?;
-        Some(NodeProblem::SlowSync { us, is_p99: true })
+        let latency = node.vitals.sync.p99.filter(|p99| *p99 > limits.max_sync())?;
+        Some(NodeProblem::SlowSync { latency, is_p99: true })
     }
 
     /// Returns the median time of a member's recent syncs, if it is too long for its election timeout.
-    pub(super) fn slow_median_us(&self, node: &NodeView) -> Option<u64> {
-        node.vitals.recent_sync_us.filter(|us| *us >= self.max_election_timeout_us / 2 / SLOW_SYNC_FRACTION)
+    pub(super) fn slow_median(&self, node: &NodeView) -> Option<Duration> {
+        node.vitals
+            .recent_sync
+            .filter(|median| self.to_cluster(*median) >= self.max_election_timeout / 2 / SLOW_SYNC_FRACTION)
     }
 
     /// Returns a problem if a disk write on the node takes longer than the election timeout.
     pub(super) fn blocked_disk_problem(&self, node: &NodeView) -> Option<NodeProblem> {
-        let duration_us = self.slow_disk_us(node)?;
+        let duration = self.slow_disk_latency(node)?;
         Some(if node.vitals.polling.is_some() {
-            NodeProblem::DiskStuck { duration_us }
+            NodeProblem::DiskStuck { duration }
         } else {
-            NodeProblem::Disk { duration_us, is_stalled: self.is_disk_stalled(node.id) }
+            NodeProblem::Disk { duration, is_stalled: self.is_disk_stalled(node.id) }
         })
     }
 
     /// Whether an injected fault blocks all writes to a node's disk.
     pub(super) fn is_disk_stalled(&self, node: NodeId) -> bool {
-        self.view.faults.iter().any(|fault| fault.disk_delay_us == Some(STALLED_US) && fault.nodes.contains(&node))
+        self.view.faults.iter().any(|fault| fault.disk_delay == Some(STALLED) && fault.nodes.contains(&node))
     }
 
     /// Whether another node follows `leader` and has had recent contact with it.
     fn is_followed(&self, leader: NodeId) -> bool {
         let has_contact = |node: &NodeView| {
-            let since_us = node.vitals.since_leader_us;
-            node.leader == Some(leader) && since_us.is_some_and(|since_us| since_us <= self.max_election_timeout_us)
+            let since = node.vitals.since_leader;
+            node.leader == Some(leader) && since.is_some_and(|since| since <= self.max_election_timeout)
         };
         self.reporting().any(|node| node.id != leader && has_contact(node))
     }
@@ -353,7 +364,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn can_acknowledge(&self, leader: &NodeView, voter: NodeId) -> bool {
         let works = |node: &NodeView| {
             self.presence(node) == Presence::Up
-                && self.slow_disk_us(node).is_none()
+                && self.slow_disk_latency(node).is_none()
                 && !self.is_leaderless(node)
                 && self.lost_entries(node).is_none()
                 && self.view.hindrance(voter).is_none()
@@ -370,39 +381,42 @@ impl<'a> Evidence<'a> {
 
     /// Returns a node's disk write latency in cluster time, if it exceeds the shortest election
     /// timeout.
-    pub(super) fn slow_disk_us(&self, node: &NodeView) -> Option<u64> {
-        let waits_us = node.vitals.unsynced_us.map(|us| self.cluster_us(us));
-        let waits_us = waits_us.filter(|_| node.vitals.polling.is_none() || self.is_reporting(node));
+    pub(super) fn slow_disk_latency(&self, node: &NodeView) -> Option<ClusterDuration> {
+        let waited = node.vitals.unsynced_for.map(|real| self.to_cluster(real));
+        let waited = waited.filter(|_| node.vitals.polling.is_none() || self.is_reporting(node));
         let of_node = self.view.faults.iter().filter(|fault| fault.nodes.contains(&node.id));
         // A stalled disk has no finite delay. Substitute the longest election timeout, which passes
         // the filter below.
-        let length_us = |us| if us == STALLED_US { self.max_election_timeout_us } else { us };
-        let injected_us = of_node.filter_map(|fault| fault.disk_delay_us).map(length_us).max();
-        waits_us.max(injected_us).max(self.stopped_timers_us(node)).filter(|us| *us > self.max_election_timeout_us / 2)
+        let length = |delay| if delay == STALLED { self.max_election_timeout } else { delay };
+        let injected = of_node.filter_map(|fault| fault.disk_delay).map(length).max();
+        waited
+            .max(injected)
+            .max(self.timers_stopped_for(node))
+            .filter(|latency| *latency > self.max_election_timeout / 2)
     }
 
     /// Returns a lower bound on how long a member's election timer has been blocked.
     ///
     /// The member runs its timer and waits for disk writes in the same loop. A blocked timer
     /// therefore reveals a hung disk, even when no entry can be committed.
-    fn stopped_timers_us(&self, node: &NodeView) -> Option<u64> {
+    fn timers_stopped_for(&self, node: &NodeView) -> Option<ClusterDuration> {
         let vitals = &node.vitals;
         // Only polled members with a database report both syncs and traffic.
         let is_measured = vitals.polling.is_some() && vitals.database.is_some();
         if !is_measured || node.is_learner || !self.is_reporting(node) {
             return None;
         }
-        let limit_us = self.timeouts_us(STOPPED_TIMER);
-        let is_silent = |peer| node.traffic_with(peer).is_some_and(|link| link.silent_us > limit_us);
+        let limit = self.timeouts(STOPPED_TIMER);
+        let is_silent = |peer| node.traffic_with(peer).is_some_and(|link| link.silence > limit);
         let leader = self.view.node(node.leader?).filter(|leader| self.is_reporting(leader))?;
         let is_overdue = if leader.id == node.id {
             // The member list can be stale, and a leader does not wait for members it does not track.
             let is_awaited = |voter| node.followers.is_none() || node.follower(voter).is_some();
             self.view.knows_voters() && !self.view.members.is_majority(|voter| !(is_awaited(voter) && is_silent(voter)))
         } else {
-            is_silent(leader.id) || (!leader.is_leader() && leader.vitals.in_role_us? > limit_us)
+            is_silent(leader.id) || (!leader.is_leader() && leader.vitals.in_role_for? > limit)
         };
-        (is_overdue && vitals.in_role_us? > limit_us).then_some(limit_us)
+        (is_overdue && vitals.in_role_for? > limit).then_some(limit)
     }
 
     /// Whether the reports of a polled cluster are inconsistent: it has a leader, but no majority
@@ -571,13 +585,13 @@ pub(super) fn is_lost_by_peers(node: &NodeView) -> bool {
     node.indirect().peers == Some(PeerContact::Lost)
 }
 
-/// Whether a peer reports contact with `node`. Normally the contact must be less than `lost_us`
+/// Whether a peer reports contact with `node`. Normally the contact must be less than `lost`
 /// old. Any age counts if the console does not expect to reach `node`, or if `node` rejects the
 /// console.
-pub(super) fn is_confirmed_by_peers(node: &NodeView, lost_us: u64) -> bool {
+pub(super) fn is_confirmed_by_peers(node: &NodeView, lost: ClusterDuration) -> bool {
     let evidence = node.indirect();
     match evidence.peers {
-        Some(PeerContact::Within(us)) => evidence.is_out_of_reach || is_rejected(node) || us < lost_us,
+        Some(PeerContact::Within(within)) => evidence.is_out_of_reach || is_rejected(node) || within < lost,
         Some(PeerContact::Connected) => evidence.is_out_of_reach || is_rejected(node),
         Some(PeerContact::Pending | PeerContact::Lost) | None => false,
     }
@@ -600,11 +614,11 @@ fn is_rejected(node: &NodeView) -> bool {
 }
 
 /// Classifies an unreachable member by its connection error or by its peers' reports.
-pub(super) fn unreachable_problem(node: &NodeView, silent_us: Option<u64>) -> Option<NodeProblem> {
+pub(super) fn unreachable_problem(node: &NodeView, silence: Option<ClusterDuration>) -> Option<NodeProblem> {
     match node.failure() {
         Some(ConnectFailure::Reported(cause)) => Some(NodeProblem::Reported(cause)),
         None | Some(ConnectFailure::Route) => is_lost_by_peers(node).then_some(NodeProblem::Lost),
-        Some(failure) => Some(NodeProblem::Unreachable { failure, silent_us }),
+        Some(failure) => Some(NodeProblem::Unreachable { failure, silence }),
     }
 }
 

@@ -9,6 +9,7 @@ use crate::model::{Alarm, Operation, grammar};
 use crate::raft::NodeId;
 use crate::util::mutants::mutant;
 use crate::util::text::safe;
+use crate::util::time::ClusterDuration;
 use crate::util::units::counted;
 
 /// The most group names that a message lists.
@@ -90,7 +91,7 @@ pub struct Finding {
     pub groups: Vec<String>,
     /// How long it must last before it is reported. This is zero unless a race between two
     /// readings could produce it.
-    pub(crate) confirm_us: u64,
+    pub(crate) confirm_after: ClusterDuration,
     /// The problems of members that the text names.
     pub(super) problems: Vec<(NodeId, NodeProblem)>,
     /// The alarm whose text this finding repeats.
@@ -110,7 +111,7 @@ impl Finding {
             next_step,
             remedy: None,
             groups: Vec::new(),
-            confirm_us: 0,
+            confirm_after: ClusterDuration::ZERO,
             problems: Vec::new(),
             alarm: None,
         }
@@ -125,9 +126,9 @@ impl Finding {
         self
     }
 
-    /// Makes the finding wait until it has lasted for `us`.
-    pub(super) fn confirmed_after(self, us: u64) -> Self {
-        Self { confirm_us: us, ..self }
+    /// Makes the finding wait until it has lasted for `wait`.
+    pub(super) fn confirmed_after(self, wait: ClusterDuration) -> Self {
+        Self { confirm_after: wait, ..self }
     }
 
     pub(super) fn add_evidence(&mut self, lines: impl IntoIterator<Item = String>) {

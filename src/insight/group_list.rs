@@ -20,10 +20,11 @@ use super::rules::{integrity, members, writes};
 use super::verdict::{Verdict, verdict};
 use crate::model::confirmation::Confirmation;
 use crate::model::lag_trend::{LagTrend, Positions};
-use crate::model::timing::{LEADERLESS_STALL, SECOND_LOOK_US, STUCK_US};
+use crate::model::timing::{LEADERLESS_STALL, SECOND_LOOK, STUCK_TIME};
 use crate::model::{Alarm, AlarmKind, Cause, ClusterView, Limits};
 use crate::raft::{Index, NodeId};
 use crate::util::text::safe;
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::counted;
 
 /// The latest list of Raft groups, or an error message.
@@ -206,7 +207,7 @@ struct Suspect {
 pub(crate) struct GroupAssessor {
     limits: Limits,
     confirmation: Confirmation<Suspect>,
-    now_us: u64,
+    now: ClusterTime,
     /// The replicas that lag, by group, in this survey and in the one before.
     lags: BTreeMap<(String, NodeId), LagTrend>,
     earlier_lags: BTreeMap<(String, NodeId), LagTrend>,
@@ -219,9 +220,9 @@ impl GroupAssessor {
     }
 
     /// Starts a survey.
-    pub(crate) fn begin(&mut self, now_us: u64, unreplicated: Option<Unreplicated>) {
-        self.confirmation.look(now_us);
-        self.now_us = now_us;
+    pub(crate) fn begin(&mut self, now: ClusterTime, unreplicated: Option<Unreplicated>) {
+        self.confirmation.look(now);
+        self.now = now;
         self.earlier_lags = std::mem::take(&mut self.lags);
         self.list = GroupList { unreplicated, ..GroupList::default() };
     }
@@ -232,15 +233,15 @@ impl GroupAssessor {
         let mut found = find(&view);
         found.retain(|finding| {
             let subject = finding.subjects[0].clone();
-            let (stuck_at, needed_us) = match subject {
+            let (stuck_at, needed) = match subject {
                 Subject::Member(id) if finding.kind == Kind::Stuck => {
-                    (view.node(id).and_then(|node| node.commit), STUCK_US)
+                    (view.node(id).and_then(|node| node.commit), STUCK_TIME)
                 }
-                _ if finding.kind == Kind::FallingBehind => (None, 0),
-                _ => (None, finding.confirm_us.max(SECOND_LOOK_US)),
+                _ if finding.kind == Kind::FallingBehind => (None, ClusterDuration::ZERO),
+                _ => (None, finding.confirm_after.max(SECOND_LOOK)),
             };
             let lacks_data = matches!(finding.kind, Kind::MissingData | Kind::LostEntries);
-            self.confirmation.confirms(Suspect { group: view.name.clone(), subject, stuck_at, lacks_data }, needed_us)
+            self.confirmation.confirms(Suspect { group: view.name.clone(), subject, stuck_at, lacks_data }, needed)
         });
         for node in &view.nodes {
             if let Some(label) = &node.label {
@@ -264,8 +265,7 @@ impl GroupAssessor {
         for node in &view.nodes {
             let Some(Index(own)) = node.commit else { continue };
             let key = (view.name.clone(), node.id);
-            let Some(trend) =
-                LagTrend::follow(self.earlier_lags.remove(&key), Positions { at_us: self.now_us, own, leader })
+            let Some(trend) = LagTrend::follow(self.earlier_lags.remove(&key), Positions { at: self.now, own, leader })
             else {
                 continue;
             };
@@ -299,8 +299,8 @@ impl GroupAssessor {
     }
 
     /// Returns the time of the first look at the oldest suspicion that is still in doubt.
-    pub(crate) fn oldest_doubt_us(&self) -> Option<u64> {
-        self.confirmation.doubts().values().copied().chain(self.lags.values().map(|trend| trend.since_us())).min()
+    pub(crate) fn oldest_doubt(&self) -> Option<ClusterTime> {
+        self.confirmation.doubts().values().copied().chain(self.lags.values().map(|trend| trend.since())).min()
     }
 
     /// Returns the list of the present survey.
@@ -349,8 +349,8 @@ fn find(view: &ClusterView) -> Vec<Finding> {
             explain(view).unwrap_or_else(|| Explanation::of(Reason::NoLeader { not_reporting: Vec::new() }));
         let finding = writes::finding(&evidence, Kind::WritesStalled, &explanation.reason.to_string(), explanation);
         // One reading cannot tell an election from an outage.
-        let wait_us = if is_stalled { 0 } else { evidence.timeouts_us(LEADERLESS_STALL) };
-        found.push(finding.with_severity(Severity::Critical).confirmed_after(wait_us));
+        let wait = if is_stalled { ClusterDuration::ZERO } else { evidence.timeouts(LEADERLESS_STALL) };
+        found.push(finding.with_severity(Severity::Critical).confirmed_after(wait));
     }
     found
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use super::group_list::{GroupList, GroupState};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The most groups in a sample.
 const GROUPS_MAX: usize = 8;
@@ -19,8 +20,8 @@ pub(crate) struct GroupReading {
 /// The groups between two surveys: those with a problem first, then the busiest.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct GroupSample {
-    pub from_us: u64,
-    pub to_us: u64,
+    pub from: ClusterTime,
+    pub to: ClusterTime,
     pub groups: Vec<GroupReading>,
 }
 
@@ -29,17 +30,17 @@ pub(crate) struct GroupSample {
 pub(crate) struct GroupTrends {
     samples: VecDeque<GroupSample>,
     /// The last survey, and its time.
-    last: Option<(Arc<GroupList>, u64)>,
+    last: Option<(Arc<GroupList>, ClusterTime)>,
 }
 
 impl GroupTrends {
-    /// Adds a sample of a new survey, and drops those older than `keep_us`.
-    pub(crate) fn record(&mut self, list: &Arc<GroupList>, now_us: u64, keep_us: u64) {
-        let Some((before, from_us)) = self.last.replace((Arc::clone(list), now_us)) else { return };
-        if now_us <= from_us {
+    /// Adds a sample of a new survey, and drops those older than `retention`.
+    pub(crate) fn record(&mut self, list: &Arc<GroupList>, now: ClusterTime, retention: ClusterDuration) {
+        let Some((before, from)) = self.last.replace((Arc::clone(list), now)) else { return };
+        if now <= from {
             return;
         }
-        let seconds = (now_us - from_us) as f64 / 1e6;
+        let seconds = now.since(from).as_secs_f64();
         let commits: BTreeMap<_, _> = before.groups().iter().map(|group| (&group.name, group.commit)).collect();
         let mut ranked = Vec::new();
         for group in list.groups() {
@@ -53,8 +54,8 @@ impl GroupTrends {
             commits_per_second: entries.map(|entries| entries as f64 / seconds),
             lag: group.lag.map(|lag| lag as f64),
         });
-        self.samples.push_back(GroupSample { from_us, to_us: now_us, groups: groups.collect() });
-        while self.samples.pop_front_if(|first| first.to_us.saturating_add(keep_us) < now_us).is_some() {}
+        self.samples.push_back(GroupSample { from, to: now, groups: groups.collect() });
+        while self.samples.pop_front_if(|first| first.to + retention < now).is_some() {}
     }
 
     /// Returns whether a survey has been recorded.
@@ -62,8 +63,8 @@ impl GroupTrends {
         self.last.is_some()
     }
 
-    /// Returns the samples that end from `from_us` to `to_us`, inclusive.
-    pub(crate) fn between(&self, from_us: u64, to_us: u64) -> impl Iterator<Item = &GroupSample> {
-        self.samples.iter().filter(move |sample| (from_us..=to_us).contains(&sample.to_us))
+    /// Returns the samples that end from `from` to `to`, inclusive.
+    pub(crate) fn between(&self, from: ClusterTime, to: ClusterTime) -> impl Iterator<Item = &GroupSample> {
+        self.samples.iter().filter(move |sample| (from..=to).contains(&sample.to))
     }
 }

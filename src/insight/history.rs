@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::evidence::Evidence;
 use super::outages::OutageTracker;
@@ -16,13 +17,14 @@ use crate::model::{
     JournalHistory, Latency, NodeView, PastFault, PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
 };
 use crate::raft::{EventKind, NodeId};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
 const LEADERS_MAX: usize = 64;
 
 const INTERRUPTIONS_MAX: usize = 64;
 
 /// The cluster time covered by one timeline sample.
-const SAMPLE_INTERVAL_US: u64 = 1_000_000;
+const SAMPLE_INTERVAL: ClusterDuration = ClusterDuration::from_secs(1);
 
 /// The maximum number of timeline samples kept, which covers one hour.
 const SAMPLES_MAX: usize = 3_600;
@@ -34,7 +36,7 @@ const FAULTS_MAX: usize = 128;
 const EVENTS_MAX: usize = 2_000;
 
 /// Identical fault events within this interval count as one fault that reached several nodes.
-const DUPLICATE_WINDOW_US: u64 = 1_000_000;
+const DUPLICATE_WINDOW: Duration = Duration::from_secs(1);
 
 /// Accumulates the history of a cluster during a session.
 #[derive(Clone, Debug, Default)]
@@ -42,8 +44,8 @@ pub(crate) struct HistoryTracker {
     past: Arc<ClusterHistory>,
     outages: OutageTracker,
     /// When each node last changed its run state, if that was after the previous view.
-    run_state_changes: BTreeMap<NodeId, u64>,
-    previous_view_us: u64,
+    run_state_changes: BTreeMap<NodeId, ClusterTime>,
+    previous_view_at: ClusterTime,
     keeps_all: bool,
 }
 
@@ -75,7 +77,7 @@ impl HistoryTracker {
         self.outages.record_event(event);
         match &event.kind {
             ClusterEventKind::Node { node, event: won } if won.kind == EventKind::BecameLeader => {
-                let led = PastLeader { term: won.term, leader: *node, since_us: event.at_us };
+                let led = PastLeader { term: won.term, leader: *node, since: event.at };
                 let leaders = &mut Arc::make_mut(&mut self.past).leaders;
                 match leaders.binary_search_by_key(&led.term, |known| known.term) {
                     Ok(position) => leaders[position] = led,
@@ -88,7 +90,7 @@ impl HistoryTracker {
                     transfers.push(began.term);
                     keep_newest(transfers, LEADERS_MAX);
                 }
-                elections.entry(began.term).or_insert(event.at_us);
+                elections.entry(began.term).or_insert(event.at);
                 if elections.len() > 2 * LEADERS_MAX && !self.keeps_all {
                     elections.pop_first();
                 }
@@ -96,10 +98,10 @@ impl HistoryTracker {
             ClusterEventKind::Node { node, event: ended }
                 if matches!(ended.kind, EventKind::SteppedDown { .. } | EventKind::Started { .. }) =>
             {
-                paper_rules::record_end_of_leadership(*node, ended, event.at_us, Arc::make_mut(&mut self.past));
+                paper_rules::record_end_of_leadership(*node, ended, event.at, Arc::make_mut(&mut self.past));
             }
             ClusterEventKind::RunState { node, .. } => {
-                self.run_state_changes.insert(*node, event.at_us);
+                self.run_state_changes.insert(*node, event.at);
             }
             _ => {}
         }
@@ -128,7 +130,7 @@ impl HistoryTracker {
     fn record_leader(&mut self, view: &ClusterView) {
         let Some((leader, term)) = view.leader().and_then(|leader| Some((leader.id, leader.term?))) else { return };
         if self.past.leaders.last().is_none_or(|last| last.term < term) {
-            let led = PastLeader { term, leader, since_us: view.now_us };
+            let led = PastLeader { term, leader, since: view.now };
             Arc::make_mut(&mut self.past).leaders.push(led);
         }
     }
@@ -145,7 +147,7 @@ impl HistoryTracker {
                 let lags = &mut Arc::make_mut(&mut self.past).lags;
                 lags.retain(|lag| lag.node != node);
                 if entries > 0 {
-                    lags.push(PeakLag { node, at_us: view.now_us, entries });
+                    lags.push(PeakLag { node, at: view.now, entries });
                 }
             }
         }
@@ -155,7 +157,7 @@ impl HistoryTracker {
         let now = sample(&as_running(view));
         let past = Arc::make_mut(&mut self.past);
         past.current_sample = match past.current_sample.take() {
-            Some(open) if now.at_us / SAMPLE_INTERVAL_US <= open.at_us / SAMPLE_INTERVAL_US => Some(open.merge(&now)),
+            Some(open) if now.at.periods(SAMPLE_INTERVAL) <= open.at.periods(SAMPLE_INTERVAL) => Some(open.merge(&now)),
             Some(over) => {
                 let samples = Arc::make_mut(&mut past.samples);
                 if samples.len() == SAMPLES_MAX {
@@ -171,14 +173,14 @@ impl HistoryTracker {
     /// Records when each injected fault and each node outage begins and ends.
     fn record_faults(&mut self, view: &ClusterView) {
         let changes = std::mem::take(&mut self.run_state_changes);
-        let since_previous = std::mem::replace(&mut self.previous_view_us, view.now_us)..=view.now_us;
+        let since_previous = std::mem::replace(&mut self.previous_view_at, view.now)..=view.now;
         let mut present = Vec::new();
-        let mut add = |kind, text, start_us: Option<u64>| {
-            let began_us = start_us.filter(|us| since_previous.contains(us)).unwrap_or(view.now_us);
-            present.push(PastFault { kind, text, began_us, ended_us: None });
+        let mut add = |kind, text, start: Option<ClusterTime>| {
+            let began = start.filter(|start| since_previous.contains(start)).unwrap_or(view.now);
+            present.push(PastFault { kind, text, began, ended: None });
         };
         for fault in &view.faults {
-            add(FaultKind::of_command(&fault.text), fault.text.clone(), Some(fault.since_us));
+            add(FaultKind::of_command(&fault.text), fault.text.clone(), Some(fault.since));
         }
         for node in &view.nodes {
             if let Some(kind) = outage_kind(node) {
@@ -188,27 +190,26 @@ impl HistoryTracker {
 
         for position in 0..self.past.faults.len() {
             let known = &self.past.faults[position];
-            if known.ended_us.is_none() && !present.iter().any(|fault| fault.text == known.text) {
-                Arc::make_mut(&mut self.past).faults[position].ended_us = Some(view.now_us);
+            if known.ended.is_none() && !present.iter().any(|fault| fault.text == known.text) {
+                Arc::make_mut(&mut self.past).faults[position].ended = Some(view.now);
             }
         }
-        present
-            .retain(|fault| !self.past.faults.iter().any(|known| known.ended_us.is_none() && known.text == fault.text));
+        present.retain(|fault| !self.past.faults.iter().any(|known| known.ended.is_none() && known.text == fault.text));
         if !present.is_empty() {
             Arc::make_mut(&mut self.past).faults.extend(present);
         }
     }
 
-    /// Adds a node's journal, which was received at `now_unix_us`. The session started at
-    /// `began_unix_us`. Later entries are skipped, because the session observed those directly.
+    /// Adds a node's journal, which was received at `received`. The session started at
+    /// `began`. Later entries are skipped, because the session observed those directly.
     ///
     /// Clocks differ between machines, so `part` includes the node's current time. The difference
-    /// from `now_unix_us` converts the journal's timestamps to the local clock.
-    pub(crate) fn add_journal(&mut self, node: NodeId, part: JournalPart, now_unix_us: u64, began_unix_us: u64) {
+    /// from `received` converts the journal's timestamps to the local clock.
+    pub(crate) fn add_journal(&mut self, node: NodeId, part: JournalPart, received: UnixTime, began: UnixTime) {
         let JournalPart { now_unix_us: of_node, entries, missing } = part;
         let before = self.before();
-        let local_us = |unix_us: u64| unix_us.saturating_add(now_unix_us).saturating_sub(of_node);
-        let events = entries.iter().map(|entry| (&entry.kind, local_us(entry.unix_us)));
+        let local = |us: u64| UnixTime::from_micros(us.saturating_add(received.as_micros()).saturating_sub(of_node));
+        let events = entries.iter().map(|entry| (&entry.kind, local(entry.unix_us)));
         before.unplanned_restarts.insert(node, crate::model::journal::unplanned_restarts(node, events));
         if before.known.contains(&node) {
             return;
@@ -216,14 +217,14 @@ impl HistoryTracker {
         before.known.push(node);
         before.missing = before.missing.saturating_add(missing);
         for entry in entries {
-            let unix_us = local_us(entry.unix_us);
-            if unix_us < began_unix_us {
-                let before_start_us = began_unix_us - unix_us;
-                let event = ClusterEvent { number: 0, at_us: entry.at_us, kind: entry.kind };
-                before.events.push(EarlierEvent { before_start_us, unix_us, is_last: entry.is_last, event });
+            let unix_time = local(entry.unix_us);
+            if unix_time < began {
+                let before_start = began.since(unix_time);
+                let event = ClusterEvent { number: 0, at: ClusterTime::from_micros(entry.at_us), kind: entry.kind };
+                before.events.push(EarlierEvent { before_start, unix_time, is_last: entry.is_last, event });
             }
         }
-        before.events.sort_by_key(|event| event.unix_us);
+        before.events.sort_by_key(|event| event.unix_time);
         dedup_faults(&mut before.events);
         let too_many = before.events.len().saturating_sub(EVENTS_MAX);
         before.events.drain(..too_many);
@@ -245,18 +246,23 @@ impl HistoryTracker {
     }
 }
 
-/// Returns the term, leader and write status from `from_us` to `to_us`. `sample` covers that time,
+/// Returns the term, leader and write status from `from` to `to`. `sample` covers that time,
 /// but holds the worst status of a whole second, so the times of elections and outages correct it.
-pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: u64, to_us: u64) -> TimelineSample {
+pub(crate) fn state_during(
+    view: &ClusterView,
+    sample: TimelineSample,
+    from: ClusterTime,
+    to: ClusterTime,
+) -> TimelineSample {
     let past = &view.history;
-    let at_us = from_us.midpoint(to_us);
-    let is_dropped = (past.leaders.len() >= LEADERS_MAX && at_us < past.leaders[0].since_us)
-        || (past.interruptions.len() >= INTERRUPTIONS_MAX && at_us < past.interruptions[0].began_us);
+    let at = from.midpoint(to);
+    let is_dropped = (past.leaders.len() >= LEADERS_MAX && at < past.leaders[0].since)
+        || (past.interruptions.len() >= INTERRUPTIONS_MAX && at < past.interruptions[0].began);
     // A demo's reports are late only for the instant in which its clock resumes.
     if is_dropped || (sample.writes == VerdictKind::Unknown && !view.is_demo()) {
         return sample;
     }
-    let (earlier, later) = past.leaders.split_at(past.leaders.partition_point(|led| led.since_us <= at_us));
+    let (earlier, later) = past.leaders.split_at(past.leaders.partition_point(|led| led.since <= at));
     let unmeasured = TimelineSample { per_second: None, latency: Latency::default(), ..sample };
     let Some(led) = earlier.last() else {
         let Some(first) = later.first() else { return sample };
@@ -265,14 +271,14 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
         return TimelineSample { leader: None, term: sample.term.filter(|term| *term < first.term), ..sample };
     };
     let outage = past.interruptions.iter().rfind(|outage| {
-        let ended_us = outage.ended_us.unwrap_or(u64::MAX);
+        let ended = outage.ended.unwrap_or(ClusterTime::MAX);
         // An outage that is shorter than the period must not disappear.
-        let is_brief = ended_us.saturating_sub(outage.began_us) <= to_us.saturating_sub(from_us);
-        (outage.began_us..ended_us).contains(&at_us) || (is_brief && (from_us..to_us).contains(&outage.began_us))
+        let is_brief = ended.since(outage.began) <= to.since(from);
+        (outage.began..ended).contains(&at) || (is_brief && (from..to).contains(&outage.began))
     });
     let is_replaced = outage.is_some_and(|outage| {
-        let is_during = |next: &PastLeader| outage.ended_us.is_none_or(|us| next.since_us <= us);
-        later.first().map_or_else(|| outage.ended_us.is_none() && view.known_leader().is_none(), is_during)
+        let is_during = |next: &PastLeader| outage.ended.is_none_or(|ended| next.since <= ended);
+        later.first().map_or_else(|| outage.ended.is_none() && view.known_leader().is_none(), is_during)
     });
     let has_committed = view.nodes.iter().any(|node| node.commit.is_some_and(|commit| commit.0 > 0));
     let writes = match outage {
@@ -292,17 +298,18 @@ pub(crate) fn state_during(view: &ClusterView, sample: TimelineSample, from_us: 
     if !is_leaderless {
         return TimelineSample { writes, term: Some(led.term), leader: Some(led.leader), ..sample };
     }
-    let election = past.elections.range(led.term..).rfind(|(_, began_us)| **began_us <= at_us);
+    let election = past.elections.range(led.term..).rfind(|(_, began)| **began <= at);
     TimelineSample { writes, term: Some(election.map_or(led.term, |(term, _)| *term)), leader: None, ..sample }
 }
 
 impl Evidence<'_> {
     /// Estimates the cluster time that a lagging node needs to catch up.
-    pub(super) fn catches_up_in_us(&self, node: NodeId, entries: u64) -> Option<u64> {
+    pub(super) fn catches_up_in(&self, node: NodeId, entries: u64) -> Option<ClusterDuration> {
         let most = self.view.history.peak_lag(node)?;
-        let elapsed_us = self.view.now_us.saturating_sub(most.at_us);
+        let elapsed = self.view.now.since(most.at);
         let done = most.entries.checked_sub(entries).filter(|done| *done > 0)?;
-        Some(u64::try_from(u128::from(elapsed_us) * u128::from(entries) / u128::from(done)).unwrap_or(u64::MAX))
+        let micros = u128::from(elapsed.as_micros()) * u128::from(entries) / u128::from(done);
+        Some(u64::try_from(micros).map_or(ClusterDuration::MAX, ClusterDuration::from_micros))
     }
 }
 
@@ -319,8 +326,8 @@ fn sample(view: &ClusterView) -> TimelineSample {
     // writes.
     let latency = latency.filter(|_| is_written).unwrap_or_default();
     TimelineSample {
-        at_us: view.now_us,
-        unix_us: view.unix_us,
+        at: view.now,
+        unix_time: view.unix_time,
         writes: if verdict.kind() == VerdictKind::Stalled && is_electing(view) {
             VerdictKind::Slow
         } else {
@@ -334,13 +341,13 @@ fn sample(view: &ClusterView) -> TimelineSample {
 }
 
 fn dedup_faults(events: &mut Vec<EarlierEvent>) {
-    let mut recent: Vec<(u64, String)> = Vec::new();
+    let mut recent: Vec<(UnixTime, String)> = Vec::new();
     events.retain(|event| {
         let ClusterEventKind::Faults { message: text } = &event.event.kind else { return true };
-        recent.retain(|(at, _)| event.unix_us.saturating_sub(*at) < DUPLICATE_WINDOW_US);
+        recent.retain(|(at, _)| event.unix_time.since(*at) < DUPLICATE_WINDOW);
         let is_new = !recent.iter().any(|(_, known)| known == text);
         if is_new {
-            recent.push((event.unix_us, text.clone()));
+            recent.push((event.unix_time, text.clone()));
         }
         is_new
     });

@@ -1,9 +1,12 @@
 //! The figures of certificates, disks, databases and clocks, and a list of what was not measured.
 
+use std::time::Duration;
+
 use super::evidence::{Evidence, is_up_by_peers};
 use super::finding::Finding;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, ConnectFailure, DatabaseSize, NodeView, RunState, SourceStatus};
+use crate::model::{Pace, RecentGrowth};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, percent, size};
 
@@ -12,12 +15,12 @@ use crate::util::units::{age, percent, size};
 pub(crate) struct WorstFigures {
     /// The lag of a running member in entries, or `None` if that of some member is unknown.
     pub lag: Option<u64>,
-    pub seen_us: Option<u64>,
+    pub seen: Option<Duration>,
     pub certificate_days: Option<i64>,
     /// The p99 latency of disk syncs.
-    pub sync_us: Option<u64>,
+    pub sync: Option<Duration>,
     pub free_bytes: Option<u64>,
-    pub clock_us: Option<u64>,
+    pub clock: Option<Duration>,
     pub database: Option<DatabaseSize>,
 }
 
@@ -25,27 +28,27 @@ impl WorstFigures {
     pub(crate) fn of(view: &ClusterView) -> Self {
         let evidence = Evidence::of(view);
         let mut lag = Some(0);
-        let mut seen_us = None;
+        let mut seen = None;
         for node in &view.nodes {
             if is_up_by_peers(view, node) {
                 lag = None;
             } else if node.is_running() {
                 lag = lag.zip(view.lag(node)).map(|(longest, own)| longest.max(own));
             }
-            if node.is_running() || view.limits.seen_us.is_given() {
-                seen_us = seen_us.max(last_seen_us(view, node));
+            if node.is_running() || view.limits.seen.is_given() {
+                seen = seen.max(time_unseen(view, node));
             }
         }
         Self {
             lag,
-            seen_us,
+            seen,
             certificate_days: view.nodes.iter().filter_map(|node| certificate_days(&evidence, node)).min(),
-            sync_us: evidence.reporting().filter_map(|node| node.vitals.sync.p99_us).max(),
+            sync: evidence.reporting().filter_map(|node| node.vitals.sync.p99).max(),
             free_bytes: evidence.reporting().filter_map(|node| Some(node.environment.disk?.free_bytes)).min(),
-            clock_us: evidence
+            clock: evidence
                 .reporting()
                 .filter_map(|node| clock_offset_us(&evidence, node.id))
-                .map(i64::unsigned_abs)
+                .map(|us| Duration::from_micros(us.unsigned_abs()))
                 .max(),
             database: evidence
                 .reporting()
@@ -56,9 +59,10 @@ impl WorstFigures {
 }
 
 /// Returns the time since the leader or this console last heard from `node`, whichever is longer.
-pub(super) fn last_seen_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
-    let by_leader = view.leader().and_then(|leader| leader.follower(node.id)?.silent_us);
-    by_leader.max(node.connection.as_ref().and_then(|connection| connection.age_us))
+pub(super) fn time_unseen(view: &ClusterView, node: &NodeView) -> Option<Duration> {
+    let by_leader = view.leader().and_then(|leader| leader.follower(node.id)?.silence);
+    let by_leader = by_leader.map(|silence| Pace::REAL.to_real(silence));
+    by_leader.max(node.connection.as_ref().and_then(|connection| connection.age))
 }
 
 /// Returns the days until the first of a member's certificates expires.
@@ -90,14 +94,14 @@ pub(super) fn clock_offset_us(evidence: &Evidence<'_>, node: NodeId) -> Option<i
 const FULL_PERCENT: u64 = 80;
 
 /// A database is nearly full if it will reach its quota within this time.
-const FULL_WITHIN_US: u64 = 3_600_000_000;
+const FULL_WITHIN: Duration = Duration::from_secs(3_600);
 
 /// Fragmentation is ignored while a database is smaller than this percentage of its quota.
 const FRAGMENTED_FROM_PERCENT: u64 = 25;
 
 pub(super) fn is_nearly_full(database: &DatabaseSize) -> bool {
     database.quota_bytes.is_some_and(|quota| percent(database.bytes, quota) >= FULL_PERCENT)
-        || database.time_to_quota_us().is_some_and(|us| us < FULL_WITHIN_US)
+        || database.time_to_quota().is_some_and(|left| left < FULL_WITHIN)
 }
 
 /// Whether less than half of a large database is in use.
@@ -115,9 +119,9 @@ pub(crate) fn describe_database(database: &DatabaseSize) -> String {
         |quota| format!(" of a quota of {} ({}%)", size(quota), percent(database.bytes, quota)),
     );
     let in_use = database.in_use_bytes.map_or_else(String::new, |bytes| format!(", {} in use", size(bytes)));
-    let left = match (database.time_to_quota_us(), database.growth) {
-        (Some(left_us @ 1..), Some((_, within_us))) => {
-            format!(", full in {} at the growth rate of the last {}", time_left(left_us), age(within_us))
+    let left = match (database.time_to_quota(), database.growth) {
+        (Some(left), Some(RecentGrowth(_, within))) if !left.is_zero() => {
+            format!(", full in {} at the growth rate of the last {}", time_left(left), age(within))
         }
         _ => String::new(),
     };
@@ -125,8 +129,8 @@ pub(crate) fn describe_database(database: &DatabaseSize) -> String {
 }
 
 /// Formats an estimated duration in whole minutes, hours or days.
-fn time_left(us: u64) -> String {
-    match us / 60_000_000 {
+fn time_left(left: Duration) -> String {
+    match left.as_secs() / 60 {
         0 => "less than a minute".to_owned(),
         minutes @ 1..120 => format!("{minutes} min"),
         minutes @ 120..2_880 => format!("{} h", minutes / 60),

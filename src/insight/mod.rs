@@ -62,4 +62,4 @@ pub(crate) use text::reason::describe_step_down;
 pub(crate) use text::{describe_membership, safety_scope, stable_summary, standing};
 pub use text::{describe_writes, summary};
 pub use verdict::{Verdict, is_electing, is_idle, verdict};
-pub(crate) use verdict::{as_running, is_quiet, waiting_us};
+pub(crate) use verdict::{as_running, is_quiet, unhealthy_us};

@@ -6,28 +6,31 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::diagnose::explain;
 use super::diagnose::reason::{NodeProblem, Reason};
-use super::evidence::{Evidence, Presence, age_us, unreachable_problem};
+use super::evidence::{Evidence, Presence, report_age, unreachable_problem};
 use super::paper_rules;
 use super::verdict::{Verdict, is_electing, verdict};
+use crate::model::Pace;
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, Hosting, Interruption, LoggedOutage, OutagePhases,
 };
 use crate::raft::{Cause, Event, EventKind, Index, MessageKind, NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 const MARKS_MAX: usize = 256;
 
 /// Within a term, a commit's time is recorded only if nothing was committed for this long before it.
-const COMMIT_GAP_US: u64 = 40_000;
+const COMMIT_GAP: ClusterDuration = ClusterDuration::from_millis(40);
 
 /// The shortest write pause that is recorded as an outage. Even a healthy new leader can take this
 /// long to commit its first entry.
-const OUTAGE_MIN_US: u64 = 50_000;
+const OUTAGE_MIN: ClusterDuration = ClusterDuration::from_millis(50);
 
 /// How far a node's reports and its events may lag behind each other.
-const REPORT_SKEW_US: u64 = 150_000;
+const REPORT_SKEW: ClusterDuration = ClusterDuration::from_millis(150);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mark {
@@ -45,16 +48,16 @@ struct WorkingLeader {
     id: NodeId,
     term: Option<Term>,
     /// The time of that view.
-    seen_us: u64,
+    seen: ClusterTime,
     /// The last time at which the leader is known to have been in contact with a majority.
-    contact_us: u64,
+    contact_at: ClusterTime,
 }
 
 /// An outage that is over, but whose last events may not have arrived yet.
 #[derive(Clone, Debug)]
 struct Recovery {
     /// The time of the first view in which writes worked again.
-    seen_us: u64,
+    seen: ClusterTime,
     has_election_events: bool,
     /// The outage, if it fell between two views and is therefore not in the history yet.
     missed: Option<Interruption>,
@@ -63,26 +66,26 @@ struct Recovery {
 /// Maintains the list of a session's outages.
 #[derive(Clone, Debug, Default)]
 pub(super) struct OutageTracker {
-    marks: VecDeque<(u64, Mark)>,
-    last_commit: (Term, u64),
+    marks: VecDeque<(ClusterTime, Mark)>,
+    last_commit: (Term, ClusterTime),
     leader: Option<WorkingLeader>,
     /// The time of the most recent view in which writes were slow or stalled.
-    blocked_us: u64,
+    blocked_at: ClusterTime,
     recovery: Option<Recovery>,
     /// The end and the phases of the outages that events have reported since the last view.
-    reported: Vec<(u64, OutagePhases)>,
+    reported: Vec<(ClusterTime, OutagePhases)>,
     /// Likewise, the outages that logs show, with their starts.
-    logged: Vec<(u64, LoggedOutage)>,
+    logged: Vec<(ClusterTime, LoggedOutage)>,
 }
 
 impl OutageTracker {
     pub(super) fn record_event(&mut self, event: &ClusterEvent) {
-        let at_us = event.at_us;
+        let at = event.at;
         let event = match &event.kind {
             ClusterEventKind::Node { event, .. } => event,
-            ClusterEventKind::Outage(phases) => return self.reported.push((at_us, *phases)),
-            ClusterEventKind::LeaderGone { at_least_us, cause } if *at_least_us != Some(0) => {
-                return self.logged.push((at_us, LoggedOutage { at_least_us: *at_least_us, cause: cause.clone() }));
+            ClusterEventKind::Outage(phases) => return self.reported.push((at, *phases)),
+            ClusterEventKind::LeaderGone { at_least, cause } if *at_least != Some(ClusterDuration::ZERO) => {
+                return self.logged.push((at, LoggedOutage { at_least: *at_least, cause: cause.clone() }));
             }
             _ => return,
         };
@@ -92,9 +95,9 @@ impl OutageTracker {
             EventKind::BecameLeader => Mark::Elected,
             // A follower may only be learning what the previous leader committed.
             EventKind::Committed { .. } if !is_from_leader(event) => {
-                let (term, before_us) = self.last_commit;
-                self.last_commit = (term.max(event.term), at_us);
-                if event.term <= term && at_us < before_us.saturating_add(COMMIT_GAP_US) {
+                let (term, before) = self.last_commit;
+                self.last_commit = (term.max(event.term), at);
+                if event.term <= term && at < before + COMMIT_GAP {
                     return;
                 }
                 Mark::Committed
@@ -104,18 +107,18 @@ impl OutageTracker {
         if self.marks.len() == MARKS_MAX {
             self.marks.pop_front();
         }
-        self.marks.push_back((at_us, mark));
+        self.marks.push_back((at, mark));
     }
 
     /// Updates the outages in `past`, whose leaders and faults must already reflect `view`. Returns
     /// the outage that just ended, if any.
     pub(super) fn record_view(&mut self, view: &ClusterView, past: &mut ClusterHistory) -> Option<Interruption> {
-        for (ended_us, phases) in std::mem::take(&mut self.reported) {
-            self.adopt(ended_us, phases, view, &mut past.interruptions);
+        for (ended, phases) in std::mem::take(&mut self.reported) {
+            self.adopt(ended, phases, view, &mut past.interruptions);
         }
-        for (began_us, logged) in self.logged.drain(..) {
-            let ended_us = Some(began_us.saturating_add(logged.at_least_us.unwrap_or(0)));
-            past.interruptions.push(Interruption { ended_us, logged: Some(logged), ..opened(began_us, view) });
+        for (began, logged) in self.logged.drain(..) {
+            let ended = Some(began + logged.at_least.unwrap_or_default());
+            past.interruptions.push(Interruption { ended, logged: Some(logged), ..opened(began, view) });
         }
         match verdict(view) {
             Verdict::Unknown { .. } => None,
@@ -124,41 +127,40 @@ impl OutageTracker {
                 if self.awaits_first_commit(view, past) {
                     // The new leader looked healthy only because its first entry had not waited yet.
                     let missed = self.recovery.take().and_then(|recovery| recovery.missed);
-                    past.interruptions.extend(missed.filter(|outage| self.is_failover(outage.began_us)));
+                    past.interruptions.extend(missed.filter(|outage| self.is_failover(outage.began)));
                 }
                 let ended = self.close(view, past);
                 // The time before the cluster's first leader and first commit is not an outage.
                 let has_committed = view.nodes.iter().any(|node| node.commit > Some(Index::ZERO));
                 if past.ongoing_outage().is_some() || (has_committed && !past.leaders.is_empty()) {
-                    self.record_blocked(view, status.for_us().unwrap_or(0), past);
+                    self.record_blocked(view, status.waited().unwrap_or_default(), past);
                 }
                 ended
             }
         }
     }
 
-    fn times(&self, wanted: Mark, from_us: u64) -> impl Iterator<Item = u64> {
-        self.marks.iter().filter(move |(at_us, mark)| *at_us >= from_us && *mark == wanted).map(|(at_us, _)| *at_us)
+    fn times(&self, wanted: Mark, from: ClusterTime) -> impl Iterator<Item = ClusterTime> {
+        self.marks.iter().filter(move |(at, mark)| *at >= from && *mark == wanted).map(|(at, _)| *at)
     }
 
-    /// Whether a node has campaigned since `from_us`, and no leader has asked for that.
-    fn is_failover(&self, from_us: u64) -> bool {
-        self.times(Mark::Campaigned, from_us).next().is_some()
-            && self.times(Mark::Transferred, from_us).next().is_none()
+    /// Whether a node has campaigned since `from`, and no leader has asked for that.
+    fn is_failover(&self, from: ClusterTime) -> bool {
+        self.times(Mark::Campaigned, from).next().is_some() && self.times(Mark::Transferred, from).next().is_none()
     }
 
     /// Returns the last working leader, unless the console has lost sight of the cluster since.
     fn recent_leader(&self, evidence: &Evidence<'_>) -> Option<WorkingLeader> {
-        let limit_us = evidence.stale_after_us + 2 * evidence.max_election_timeout_us;
-        self.leader.filter(|leader| evidence.view.now_us.saturating_sub(leader.seen_us) <= limit_us)
+        let limit = Pace::REAL.to_cluster(evidence.stale_after) + 2 * evidence.max_election_timeout;
+        self.leader.filter(|leader| evidence.view.now.since(leader.seen) <= limit)
     }
 
-    fn record_blocked(&mut self, view: &ClusterView, waited_us: u64, past: &mut ClusterHistory) {
+    fn record_blocked(&mut self, view: &ClusterView, waited: ClusterDuration, past: &mut ClusterHistory) {
         let evidence = Evidence::of(view);
         let is_attached = view.session.hosting == Hosting::Attached;
-        let earliest_us = last_end_us(past);
-        let reported_us = view.now_us.saturating_sub(waited_us);
-        self.blocked_us = view.now_us;
+        let earliest = last_end(past);
+        let reported_at = view.now.saturating_sub(waited);
+        self.blocked_at = view.now;
         let leader = self.recent_leader(&evidence);
         // Polled members do not report how long they have waited for their leader, and the others
         // stop doing so once they have a new one.
@@ -167,21 +169,21 @@ impl OutageTracker {
                 return past.ongoing_outage().is_none() && is_lost(&evidence, old.id);
             }
             let is_unreachable = view.node(old.id).is_some_and(|node| node.failure().is_some());
-            view.nodes.iter().any(|node| node.term > old.term) && (is_unreachable || self.is_failover(old.contact_us))
+            view.nodes.iter().any(|node| node.term > old.term) && (is_unreachable || self.is_failover(old.contact_at))
         });
-        let estimate_us = lost.map_or(reported_us, |leader| leader.contact_us.min(reported_us));
+        let estimate = lost.map_or(reported_at, |leader| leader.contact_at.min(reported_at));
         if past.ongoing_outage().is_none() {
-            let from_us = leader.map_or(estimate_us, |leader| leader.seen_us.min(estimate_us));
-            let faults = past.faults.iter().filter(|fault| !is_attached && fault.ended_us.is_none());
-            let fault_us = faults.map(|fault| fault.began_us).filter(|us| *us >= from_us).max();
-            past.interruptions.push(opened(fault_us.unwrap_or(estimate_us).max(earliest_us), view));
+            let from = leader.map_or(estimate, |leader| leader.seen.min(estimate));
+            let faults = past.faults.iter().filter(|fault| !is_attached && fault.ended.is_none());
+            let fault = faults.map(|fault| fault.began).filter(|began| *began >= from).max();
+            past.interruptions.push(opened(fault.unwrap_or(estimate).max(earliest), view));
         }
         let Some(open) = past.interruptions.last_mut() else { return };
         if is_attached {
             // A member that reports later than the others may know of a longer wait.
-            open.began_us = open.began_us.min(estimate_us).max(earliest_us);
+            open.began = open.began.min(estimate).max(earliest);
         }
-        open.noticed_us = open.noticed_us.or_else(|| self.times(Mark::Campaigned, open.began_us).min());
+        open.noticed = open.noticed.or_else(|| self.times(Mark::Campaigned, open.began).min());
         if lasting_cause(&open.view).is_none() && lasting_cause(view).is_some() {
             open.view = Arc::new(view.clone());
         }
@@ -195,23 +197,22 @@ impl OutageTracker {
         };
         if self.recovery.is_none() {
             let has_election_events = !view.is_polled() && self.leader.as_ref().is_some_and(is_replaced);
-            let recovery = |missed| Recovery { seen_us: view.now_us, has_election_events, missed };
+            let recovery = |missed| Recovery { seen: view.now, has_election_events, missed };
             self.recovery = if past.ongoing_outage().is_some() {
                 Some(recovery(None))
             } else {
                 // Without events, a failover differs from a transfer only in that the leader is gone.
                 let old = self.recent_leader(&evidence).filter(is_replaced);
-                old.filter(|old| {
-                    (has_election_events || is_lost(&evidence, old.id)) && old.seen_us >= last_end_us(past)
-                })
-                .map(|old| recovery(Some(opened(old.contact_us.max(last_end_us(past)), view))))
+                old.filter(|old| (has_election_events || is_lost(&evidence, old.id)) && old.seen >= last_end(past))
+                    .map(|old| recovery(Some(opened(old.contact_at.max(last_end(past)), view))))
             };
         }
         if let Some((id, term)) = current {
             let node = view.node(id).filter(|node| node.role.is_some());
-            let silent_us = node.map_or(0, age_us).max(evidence.since_leader_us().unwrap_or(0));
-            let contact_us = view.now_us.saturating_sub(silent_us.min(evidence.max_election_timeout_us));
-            self.leader = Some(WorkingLeader { id, term, seen_us: view.now_us, contact_us });
+            let age = Pace::REAL.to_cluster(node.map_or(Duration::ZERO, report_age));
+            let silence = age.max(evidence.since_leader().unwrap_or_default());
+            let contact_at = view.now.saturating_sub(silence.min(evidence.max_election_timeout));
+            self.leader = Some(WorkingLeader { id, term, seen: view.now, contact_at });
         }
         if self.awaits_first_commit(view, past) { None } else { self.close(view, past) }
     }
@@ -219,40 +220,41 @@ impl OutageTracker {
     /// Whether a new leader has just appeared to work, but no event has confirmed that yet.
     fn awaits_first_commit(&self, view: &ClusterView, past: &ClusterHistory) -> bool {
         let Some(recovery) = &self.recovery else { return false };
-        let began_us = recovery.missed.as_ref().or_else(|| past.ongoing_outage()).map_or(0, |outage| outage.began_us);
-        let elected_us = self.times(Mark::Elected, began_us).max();
+        let began =
+            recovery.missed.as_ref().or_else(|| past.ongoing_outage()).map_or(ClusterTime::ZERO, |outage| outage.began);
+        let elected = self.times(Mark::Elected, began).max();
         recovery.has_election_events
-            && elected_us.is_none_or(|us| self.times(Mark::Committed, us).next().is_none())
-            && view.now_us < recovery.seen_us.saturating_add(REPORT_SKEW_US)
+            && elected.is_none_or(|elected| self.times(Mark::Committed, elected).next().is_none())
+            && view.now < recovery.seen + REPORT_SKEW
     }
 
     /// Ends the outage from which the cluster has recovered, if there is one.
     fn close(&mut self, view: &ClusterView, past: &mut ClusterHistory) -> Option<Interruption> {
-        let Recovery { seen_us, has_election_events, missed } = self.recovery.take()?;
+        let Recovery { seen, has_election_events, missed } = self.recovery.take()?;
         let was_missed = missed.is_some();
-        let mut outage = missed.or_else(|| past.interruptions.pop_if(|last| last.ended_us.is_none()))?;
-        let campaign_us = outage.noticed_us.or_else(|| self.times(Mark::Campaigned, outage.began_us).min());
-        outage.elected_us = self.times(Mark::Elected, outage.began_us).max();
+        let mut outage = missed.or_else(|| past.interruptions.pop_if(|last| last.ended.is_none()))?;
+        let campaign = outage.noticed.or_else(|| self.times(Mark::Campaigned, outage.began).min());
+        outage.elected = self.times(Mark::Elected, outage.began).max();
         // The phases are unknown if the winner's campaign began before the outage, as in a transfer.
-        outage.noticed_us = campaign_us.filter(|us| Some(*us) <= outage.elected_us);
-        let from_us = outage.elected_us.unwrap_or(outage.began_us).max(self.blocked_us.saturating_sub(REPORT_SKEW_US));
+        outage.noticed = campaign.filter(|began| Some(*began) <= outage.elected);
+        let from = outage.elected.unwrap_or(outage.began).max(self.blocked_at.saturating_sub(REPORT_SKEW));
         // Without an election, a commit while writes were still slow does not end the outage.
-        let from_us = if outage.elected_us.is_some() { from_us } else { from_us.max(self.blocked_us) };
-        let ended_us = self.times(Mark::Committed, from_us).min().unwrap_or(seen_us).max(from_us);
-        outage.ended_us = Some(ended_us);
-        let mut shortest_us = OUTAGE_MIN_US;
+        let from = if outage.elected.is_some() { from } else { from.max(self.blocked_at) };
+        let ended = self.times(Mark::Committed, from).min().unwrap_or(seen).max(from);
+        outage.ended = Some(ended);
+        let mut shortest = OUTAGE_MIN;
         if was_missed {
-            let is_planned = campaign_us.is_none() || self.times(Mark::Transferred, outage.began_us).next().is_some();
+            let is_planned = campaign.is_none() || self.times(Mark::Transferred, outage.began).next().is_some();
             if has_election_events && is_planned {
                 return None;
             }
             // A node campaigns after a random election timeout, which bounds the outage both ways.
-            let timeout_us = Evidence::of(view).max_election_timeout_us;
-            outage.began_us =
-                outage.began_us.max(outage.noticed_us.or(outage.elected_us).unwrap_or(0).saturating_sub(timeout_us));
-            shortest_us = shortest_us.max(timeout_us / 2);
+            let timeout = Evidence::of(view).max_election_timeout;
+            outage.began =
+                outage.began.max(outage.noticed.or(outage.elected).unwrap_or_default().saturating_sub(timeout));
+            shortest = shortest.max(timeout / 2);
         }
-        if ended_us.saturating_sub(outage.began_us) < shortest_us {
+        if ended.since(outage.began) < shortest {
             return None;
         }
         past.interruptions.push(outage.clone());
@@ -261,36 +263,29 @@ impl OutageTracker {
 
     /// Makes `outages` agree with an outage event. A recording lacks some of the session's views,
     /// so a replay could otherwise arrive at another length than the session did.
-    fn adopt(&mut self, ended_us: u64, phases: OutagePhases, view: &ClusterView, outages: &mut Vec<Interruption>) {
-        let began_us = ended_us.saturating_sub(phases.duration_us);
-        let overlaps = |own: &mut Interruption| own.began_us < ended_us && own.ended_us.is_none_or(|us| us > began_us);
+    fn adopt(&mut self, ended: ClusterTime, phases: OutagePhases, view: &ClusterView, outages: &mut Vec<Interruption>) {
+        let began = ended.saturating_sub(phases.duration);
+        let overlaps = |own: &mut Interruption| own.began < ended && own.ended.is_none_or(|own_end| own_end > began);
         let own: Vec<_> = outages.extract_if(.., overlaps).collect();
-        self.recovery.take_if(|recovery| recovery.missed.as_ref().is_some_and(|own| own.began_us < ended_us));
+        self.recovery.take_if(|recovery| recovery.missed.as_ref().is_some_and(|own| own.began < ended));
         let outage = Interruption {
-            began_us,
-            noticed_us: phases.detect_us.map(|us| began_us.saturating_add(us)),
-            elected_us: phases.commit_us.map(|us| ended_us.saturating_sub(us)),
-            ended_us: Some(ended_us),
+            began,
+            noticed: phases.detect.map(|detect| began + detect),
+            elected: phases.commit.map(|commit| ended.saturating_sub(commit)),
+            ended: Some(ended),
             view: own.into_iter().next().map_or_else(|| Arc::new(view.clone()), |own| own.view),
             logged: None,
         };
-        outages.insert(outages.partition_point(|other| other.began_us < began_us), outage);
+        outages.insert(outages.partition_point(|other| other.began < began), outage);
     }
 }
 
-fn opened(began_us: u64, view: &ClusterView) -> Interruption {
-    Interruption {
-        began_us,
-        noticed_us: None,
-        elected_us: None,
-        ended_us: None,
-        view: Arc::new(view.clone()),
-        logged: None,
-    }
+fn opened(began: ClusterTime, view: &ClusterView) -> Interruption {
+    Interruption { began, noticed: None, elected: None, ended: None, view: Arc::new(view.clone()), logged: None }
 }
 
-fn last_end_us(past: &ClusterHistory) -> u64 {
-    past.interruptions.iter().rev().find_map(|outage| outage.ended_us).unwrap_or(0)
+fn last_end(past: &ClusterHistory) -> ClusterTime {
+    past.interruptions.iter().rev().find_map(|outage| outage.ended).unwrap_or_default()
 }
 
 /// Whether a former leader has stopped, or has dropped out of the cluster.
@@ -329,7 +324,7 @@ fn lasting_cause(view: &ClusterView) -> Option<Reason> {
 pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reason {
     let view = &*outage.view;
     let lost_leader = || {
-        let leader = past.leaders.iter().rfind(|led| led.since_us <= outage.began_us)?;
+        let leader = past.leaders.iter().rfind(|led| led.since <= outage.began)?;
         let evidence = Evidence::of(view);
         if evidence.leader().is_some_and(|current| current.term == Some(leader.term) && current.failure().is_none()) {
             return None;

@@ -8,6 +8,7 @@ use super::evidence::Evidence;
 use crate::model::{ClusterHistory, ClusterView, ElectionRules, LoneCandidate, NodeView, Return};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};
+use crate::util::time::ClusterTime;
 
 const LONE_CANDIDATES_MAX: usize = 64;
 
@@ -42,11 +43,11 @@ pub(super) fn record_view(view: &ClusterView, past: &mut ClusterHistory) {
 }
 
 /// Records how the leadership of `node` has ended. `event` is its step-down or its restart.
-pub(super) fn record_end_of_leadership(node: NodeId, event: &Event, at_us: u64, past: &mut ClusterHistory) {
+pub(super) fn record_end_of_leadership(node: NodeId, event: &Event, at: ClusterTime, past: &mut ClusterHistory) {
     let deposer = deposed_by(past, node, event);
     past.lone_candidates.retain_mut(|lone| {
         if lone.leader == node && lone.returned.is_none() && Some(lone.node) == deposer {
-            lone.returned = Some(Return { term: event.term, at_us });
+            lone.returned = Some(Return { term: event.term, at });
         }
         lone.leader != node || lone.returned.is_some()
     });

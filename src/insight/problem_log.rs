@@ -11,24 +11,25 @@ use super::kind::{Course, Kind, Role};
 use super::rules;
 use super::verdict::verdict;
 use crate::model::confirmation::Confirmation;
-use crate::model::timing::SECOND_LOOK_US;
+use crate::model::timing::SECOND_LOOK;
 use crate::model::{ClusterEventKind, ClusterView, Hosting};
 use crate::raft::NodeId;
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::{age, counted};
 
 /// How long a problem must be absent before it has ended.
-const QUIET_US: u64 = 3_000_000;
+const QUIET_TIME: ClusterDuration = ClusterDuration::from_secs(3);
 
 /// The same for a figure that is compared with a limit. While it hovers there, it is one problem.
-const HOVER_US: u64 = 60_000_000;
+const HOVER_TIME: ClusterDuration = ClusterDuration::from_secs(60);
 
 /// A problem that has begun, and has not ended yet.
 #[derive(Debug)]
 struct Problem {
-    began_us: u64,
-    last_seen_us: u64,
+    began: ClusterTime,
+    last_seen: ClusterTime,
     /// Since when it has been measured to be absent.
-    absent_since_us: Option<u64>,
+    absent_since: Option<ClusterTime>,
     /// How often it has come back.
     returns: usize,
 }
@@ -41,7 +42,7 @@ pub(crate) struct ProblemLog {
     links_known_down: BTreeSet<Subject>,
     open: BTreeMap<(Kind, Subject), Problem>,
     /// When each fault of each member was last seen, whether or not it is logged.
-    faults_seen_us: BTreeMap<(NodeId, Kind), u64>,
+    faults_seen: BTreeMap<(NodeId, Kind), ClusterTime>,
 }
 
 impl ProblemLog {
@@ -49,10 +50,12 @@ impl ProblemLog {
     pub(crate) fn update(&mut self, view: &mut ClusterView) -> Vec<ClusterEventKind> {
         let mut found = rules::run(&Evidence::of(view));
         self.keep_links_certain(&Evidence::of(view), &mut found);
-        self.confirmation.look(view.watched_us());
-        for finding in found.iter().filter(|finding| finding.confirm_us > 0 && !is_certainly_explained(finding, &found))
+        self.confirmation.look(view.watched());
+        for finding in found
+            .iter()
+            .filter(|finding| finding.confirm_after > ClusterDuration::ZERO && !is_certainly_explained(finding, &found))
         {
-            self.confirmation.confirms(finding.members().first().copied(), finding.confirm_us);
+            self.confirmation.confirms(finding.members().first().copied(), finding.confirm_after);
         }
         view.doubts.clone_from(self.confirmation.doubts());
         found.retain(|finding| !is_in_doubt(finding, view));
@@ -62,7 +65,7 @@ impl ProblemLog {
             return Vec::new();
         }
         let assessment = Assessment::of(found).lasting(view);
-        self.note_faults(&assessment, view.now_us);
+        self.note_faults(&assessment, view.now);
         let mut events = self.end_problems(&evidence, &assessment);
         events.extend(self.begin_problems(&evidence, &assessment));
         events
@@ -75,9 +78,9 @@ impl ProblemLog {
         for finding in found.iter_mut().filter(|finding| finding.kind == Kind::LinkDown) {
             let may_be_over = finding.members().iter().any(|member| rules::has_just_found_leader(evidence, *member));
             if known.contains(&finding.subjects[0]) && !may_be_over {
-                finding.confirm_us = 0;
+                finding.confirm_after = ClusterDuration::ZERO;
             }
-            if finding.confirm_us == 0 {
+            if finding.confirm_after == ClusterDuration::ZERO {
                 self.links_known_down.insert(finding.subjects[0].clone());
             }
         }
@@ -92,11 +95,11 @@ impl ProblemLog {
                 begun.push(finding);
             }
         }
-        let now_us = evidence.view.now_us;
+        let now = evidence.view.now;
         let mut events = Vec::new();
         for finding in begun {
             for subject in &finding.subjects {
-                let problem = Problem { began_us: now_us, last_seen_us: now_us, absent_since_us: None, returns: 0 };
+                let problem = Problem { began: now, last_seen: now, absent_since: None, returns: 0 };
                 self.open.entry((finding.kind, subject.clone())).or_insert(problem);
             }
             events.push(event(finding.kind, &finding.subjects[0], finding.to_string(), None));
@@ -104,10 +107,10 @@ impl ProblemLog {
         events
     }
 
-    fn note_faults(&mut self, assessment: &Assessment, now_us: u64) {
+    fn note_faults(&mut self, assessment: &Assessment, now: ClusterTime) {
         for fault in assessment.all().filter(|finding| finding.kind.row().role == Role::Fault) {
             for member in fault.members() {
-                self.faults_seen_us.insert((member, fault.kind), now_us);
+                self.faults_seen.insert((member, fault.kind), now);
             }
         }
     }
@@ -118,26 +121,26 @@ impl ProblemLog {
         if finding.kind != Kind::LinkDown && !matches!(finding.kind.row().role, Role::Symptom | Role::SideEffect) {
             return false;
         }
-        let now_us = evidence.view.now_us;
-        let window_us = SECOND_LOOK_US.max(2 * evidence.max_election_timeout_us);
+        let now = evidence.view.now;
+        let window = SECOND_LOOK.max(2 * evidence.max_election_timeout);
         let members = finding.members();
-        self.faults_seen_us.iter().any(|((member, kind), seen_us)| {
-            let has_just_ended = *seen_us < now_us && now_us < seen_us + window_us;
+        self.faults_seen.iter().any(|((member, kind), seen)| {
+            let has_just_ended = *seen < now && now < *seen + window;
             has_just_ended && *kind != finding.kind && members.contains(member)
         })
     }
 
     fn end_problems(&mut self, evidence: &Evidence<'_>, assessment: &Assessment) -> Vec<ClusterEventKind> {
         let view = evidence.view;
-        let now_us = view.now_us;
+        let now = view.now;
         let is_healthy = verdict(view).is_healthy();
         let mut events = Vec::new();
         self.open.retain(|(kind, subject), problem| {
             let is_present =
                 assessment.all().any(|finding| finding.kind == *kind && finding.subjects.contains(subject));
             if is_present {
-                problem.returns += usize::from(problem.absent_since_us.is_some());
-                problem.last_seen_us = now_us;
+                problem.returns += usize::from(problem.absent_since.is_some());
+                problem.last_seen = now;
             }
             // An outage or another problem of the member can hide this one, which is then unknown and
             // not over.
@@ -146,16 +149,16 @@ impl ProblemLog {
                     && !assessment.impairs(*member)
             };
             if is_present || !is_healthy || !subject.members().iter().all(is_visible) {
-                problem.absent_since_us = None;
+                problem.absent_since = None;
                 return true;
             }
-            let quiet_us = if kind.row().course == Course::Measured { HOVER_US } else { QUIET_US };
-            if now_us < *problem.absent_since_us.get_or_insert(now_us) + quiet_us {
+            let quiet = if kind.row().course == Course::Measured { HOVER_TIME } else { QUIET_TIME };
+            if now < *problem.absent_since.get_or_insert(now) + quiet {
                 return true;
             }
             // The end of an outage has an event of its own, with its phases.
-            let outage_end_us = view.history.interruptions.last().and_then(|outage| outage.ended_us);
-            if !(kind.is_about_writes() && outage_end_us >= Some(problem.began_us)) {
+            let outage_end = view.history.interruptions.last().and_then(|outage| outage.ended);
+            if !(kind.is_about_writes() && outage_end >= Some(problem.began)) {
                 events.push(problem.ended(*kind, subject, view));
             }
             false
@@ -167,35 +170,32 @@ impl ProblemLog {
 impl Problem {
     fn ended(&self, kind: Kind, subject: &Subject, view: &ClusterView) -> ClusterEventKind {
         // Writes have not worked again just because their state became unknown.
-        let ended_us = match self.absent_since_us {
-            Some(since_us) if kind.is_about_writes() => since_us,
-            _ => self.last_seen_us,
+        let ended = match self.absent_since {
+            Some(since) if kind.is_about_writes() => since,
+            _ => self.last_seen,
         };
-        let lasted_us = ended_us.saturating_sub(self.began_us);
+        let lasted = ended.since(self.began);
         let mut text = match subject.members().iter().find(|member| view.node(**member).is_none()) {
             Some(member) => format!("{member} was removed, which ended its problem ({})", kind.name()),
             None => kind.row().ended.replace("{}", &subject.to_string()),
         };
-        let _ = write!(text, " after {}", age(lasted_us));
+        let _ = write!(text, " after {}", age(lasted));
         if self.returns > 0 {
             let _ = write!(text, ", in which it came back {}", counted(self.returns, "time", "times"));
         }
-        event(kind, subject, text, Some(lasted_us))
+        event(kind, subject, text, Some(lasted))
     }
 }
 
 /// Whether a symptom will be dropped anyway, so that nobody needs to wait for its second look.
 fn is_certainly_explained(symptom: &Finding, all: &[Finding]) -> bool {
-    all.iter().any(|cause| cause.confirm_us == 0 && cause.kind < symptom.kind && explains(cause, symptom))
+    all.iter().any(|cause| {
+        cause.confirm_after == ClusterDuration::ZERO && cause.kind < symptom.kind && explains(cause, symptom)
+    })
 }
 
-fn event(kind: Kind, subject: &Subject, text: String, lasted_us: Option<u64>) -> ClusterEventKind {
-    ClusterEventKind::Finding {
-        node: subject.members().first().copied(),
-        kind: kind.name().to_owned(),
-        text,
-        lasted_us,
-    }
+fn event(kind: Kind, subject: &Subject, text: String, lasted: Option<ClusterDuration>) -> ClusterEventKind {
+    ClusterEventKind::Finding { node: subject.members().first().copied(), kind: kind.name().to_owned(), text, lasted }
 }
 
 /// Whether a finding gets lines in the event log. It gets none if other events say the same.

@@ -8,8 +8,9 @@ use std::collections::VecDeque;
 use super::diagnose::links::link;
 use crate::model::{ClusterView, Figure, Figures, NodeView, Unit};
 use crate::raft::{Index, NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime, Span};
 
-const INTERVAL_US: u64 = 1_000_000;
+const INTERVAL: ClusterDuration = ClusterDuration::from_secs(1);
 
 /// A value that is charted per member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -90,7 +91,7 @@ struct MemberSample {
 /// The metrics of the members that reported at one moment.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TrendSample {
-    pub at_us: u64,
+    pub at: ClusterTime,
     pub leader: Option<(NodeId, Option<Term>)>,
     members: Vec<MemberSample>,
 }
@@ -112,11 +113,11 @@ pub(crate) struct Trends(VecDeque<TrendSample>);
 impl Trends {
     /// Returns whether `view` is the first of its second.
     pub(crate) fn is_due(&self, view: &ClusterView) -> bool {
-        self.0.back().is_none_or(|last| last.at_us / INTERVAL_US < view.now_us / INTERVAL_US)
+        self.0.back().is_none_or(|last| last.at.periods(INTERVAL) < view.now.periods(INTERVAL))
     }
 
-    /// Adds a sample of `view`, and drops those older than `keep_us`.
-    pub(crate) fn record(&mut self, view: &ClusterView, keep_us: u64) {
+    /// Adds a sample of `view`, and drops those older than `retention`.
+    pub(crate) fn record(&mut self, view: &ClusterView, retention: ClusterDuration) {
         let member = |node: &NodeView| MemberSample {
             id: node.id,
             commit: node.commit,
@@ -130,21 +131,21 @@ impl Trends {
         };
         let members: Vec<_> = view.nodes.iter().filter(|node| is_current(node)).map(member).collect();
         let leader = view.known_leader().filter(|(id, _)| !view.node(*id).is_some_and(NodeView::is_stale));
-        self.0.push_back(TrendSample { at_us: view.now_us, leader, members });
-        while self.0.pop_front_if(|first| first.at_us.saturating_add(keep_us) < view.now_us).is_some() {}
+        self.0.push_back(TrendSample { at: view.now, leader, members });
+        while self.0.pop_front_if(|first| first.at + retention < view.now).is_some() {}
     }
 
     /// Returns how many entries a node has committed per second since the last sample.
     fn commit_rate(&self, view: &ClusterView, node: &NodeView) -> Option<f64> {
         let last = self.0.back()?;
         let entries = node.commit?.0.checked_sub(last.member(node.id)?.commit?.0)?;
-        Some(entries as f64 * 1e6 / view.now_us.checked_sub(last.at_us)? as f64)
+        Some(entries as f64 * 1e6 / view.now.checked_since(last.at)?.as_micros() as f64)
     }
 
-    /// Returns the samples from `from_us` to `to_us`, inclusive.
-    pub(crate) fn between(&self, from_us: u64, to_us: u64) -> impl Iterator<Item = &TrendSample> {
-        let first = self.0.partition_point(|sample| sample.at_us < from_us);
-        self.0.range(first..).take_while(move |sample| sample.at_us <= to_us)
+    /// Returns the samples from `from` to `to`, inclusive.
+    pub(crate) fn between(&self, from: ClusterTime, to: ClusterTime) -> impl Iterator<Item = &TrendSample> {
+        let first = self.0.partition_point(|sample| sample.at < from);
+        self.0.range(first..).take_while(move |sample| sample.at <= to)
     }
 }
 
@@ -154,12 +155,12 @@ fn measure(view: &ClusterView, node: &NodeView, metric: Metric) -> Option<f64> {
     match metric {
         Metric::Commits => vitals.applied_per_second.map(f64::from),
         Metric::Lag => view.lag(node).map(|lag| lag as f64),
-        Metric::Sync => vitals.sync.p99_us.map(|us| us as f64),
+        Metric::Sync => vitals.sync.p99.map(plotted),
         Metric::DiskWrite => figure(Figure::DiskWrite),
         Metric::RoundTrip if vitals.polling.is_some() => figure(Figure::PeerRoundTrip),
         Metric::RoundTrip => {
             let peers = view.nodes.iter().filter(|peer| peer.id != node.id);
-            peers.filter_map(|peer| link(view, node.id, peer.id).round_trip_us).max().map(|us| us as f64)
+            peers.filter_map(|peer| link(view, node.id, peer.id).round_trip).max().map(plotted)
         }
         Metric::LeaderContact => figure(Figure::LeaderContact),
         Metric::Database => vitals.database.map(|database| database.bytes as f64).or_else(|| figure(Figure::Storage)),
@@ -168,7 +169,7 @@ fn measure(view: &ClusterView, node: &NodeView, metric: Metric) -> Option<f64> {
         Metric::CommitTime => figure(Figure::CommitTime),
         Metric::ReadTime => figure(Figure::ReadTime),
         Metric::ResponseTime if vitals.polling.is_some() => figure(Figure::ResponseTime),
-        Metric::ResponseTime => node.connection.as_ref()?.round_trip_us.map(|us| us as f64),
+        Metric::ResponseTime => node.connection.as_ref()?.round_trip.map(plotted),
     }
 }
 
@@ -200,10 +201,15 @@ pub(crate) fn figures(node: &NodeView) -> Figures {
     let writes = node.is_leader().then_some(f64::from(metrics.applied_per_second));
     let all = [
         (Figure::Writes, writes),
-        (Figure::WriteTime, metrics.apply_latency.p99_us.filter(|_| writes > Some(0.0)).map(|us| us as f64)),
+        (Figure::WriteTime, metrics.apply_latency.p99.filter(|_| writes > Some(0.0)).map(plotted)),
         (Figure::MessagesIn, Some(metrics.in_per_second.into())),
         (Figure::MessagesOut, Some(metrics.out_per_second.into())),
         (Figure::DiskFree, node.environment.disk.map(|disk| disk.free_bytes as f64)),
     ];
     all.into_iter().filter_map(|(figure, value)| Some((figure, value?))).collect()
+}
+
+/// Charts show times in microseconds.
+fn plotted(time: impl Span) -> f64 {
+    time.micros() as f64
 }

@@ -19,6 +19,7 @@
 
 use std::borrow::Cow;
 use std::fmt;
+use std::time::Duration;
 
 use super::diagnose::entries::{apply_lag, first_of_own_term};
 use super::diagnose::reason::NodeProblem;
@@ -30,28 +31,29 @@ use crate::model::{
     VerdictKind,
 };
 use crate::raft::NodeId;
+use crate::util::time::{ClusterDuration, ClusterTime, Span};
 use crate::util::units::{age, rate};
 
 /// Durations shorter than this are not displayed.
-const DISPLAYED_DURATION_MIN_US: u64 = 50_000;
+const DISPLAYED_DURATION_MIN: ClusterDuration = ClusterDuration::from_millis(50);
 
 /// Whether a cluster accepts writes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Verdict {
     /// The reports do not show the current write status.
     Unknown {
-        /// The real time since the last report, if there was one.
-        for_us: Option<u64>,
+        /// The time since the last report, if there was one.
+        silence: Option<Duration>,
     },
     /// Writes cannot be committed.
     Stalled {
         /// The duration of the stall in cluster time, if known.
-        for_us: Option<u64>,
+        lasted: Option<ClusterDuration>,
     },
     /// Writes are delayed or are waiting for a new leader.
     Slow {
         /// The cluster time for which the oldest entry has waited or the cluster has had no leader.
-        for_us: u64,
+        lasted: ClusterDuration,
     },
     /// The cluster can commit, but no client is writing.
     Idle,
@@ -82,14 +84,25 @@ impl Verdict {
         self.kind().name()
     }
 
-    /// Returns how long writes have been unhealthy, unless that is unknown or negligible.
-    pub(crate) fn for_us(self) -> Option<u64> {
-        let for_us = match self {
-            Self::Unknown { for_us } | Self::Stalled { for_us } => for_us,
-            Self::Slow { for_us } => Some(for_us),
-            Self::Idle | Self::Ok { .. } => None,
+    /// Returns how long writes have been slow or stalled, unless that is unknown or negligible.
+    pub(crate) fn waited(self) -> Option<ClusterDuration> {
+        let lasted = match self {
+            Self::Stalled { lasted } => lasted,
+            Self::Slow { lasted } => Some(lasted),
+            Self::Unknown { .. } | Self::Idle | Self::Ok { .. } => None,
         };
-        for_us.filter(|for_us| *for_us >= DISPLAYED_DURATION_MIN_US)
+        lasted.filter(|lasted| *lasted >= DISPLAYED_DURATION_MIN)
+    }
+
+    /// Returns the time to show after the verdict's name. It is real time for `Unknown`, and cluster
+    /// time otherwise.
+    pub(crate) fn displayed_us(self) -> Option<u64> {
+        match self {
+            Self::Unknown { silence } => {
+                silence.map(Span::micros).filter(|us| *us >= DISPLAYED_DURATION_MIN.as_micros())
+            }
+            _ => self.waited().map(Span::micros),
+        }
     }
 
     /// Whether a write submitted now is expected to succeed without delay.
@@ -107,7 +120,7 @@ impl fmt::Display for Verdict {
             Self::Ok { per_second: Some(per_second), .. } if *per_second > 0.0 => {
                 write!(f, ", {}/s", rate(*per_second))
             }
-            _ => self.for_us().map_or(Ok(()), |for_us| write!(f, " for {}", age(for_us))),
+            _ => self.displayed_us().map_or(Ok(()), |us| write!(f, " for {}", age(us))),
         }
     }
 }
@@ -117,65 +130,61 @@ impl fmt::Display for Verdict {
 pub fn verdict(view: &ClusterView) -> Verdict {
     // The nodes' timers restart with each leader, so take the duration from the outage. Only the
     // nodes know the length of an outage that began before the session.
-    let began_us = view.history.outage_began_us().filter(|us| *us > 0);
-    match (verdict_from_reports(view), began_us.map(|us| view.now_us.saturating_sub(us))) {
-        (Verdict::Slow { .. }, Some(for_us)) => Verdict::Slow { for_us },
-        (Verdict::Stalled { for_us: Some(_) }, for_us @ Some(_)) => Verdict::Stalled { for_us },
+    let began = view.history.outage_began().filter(|began| *began > ClusterTime::ZERO);
+    match (verdict_from_reports(view), began.map(|began| view.now.since(began))) {
+        (Verdict::Slow { .. }, Some(lasted)) => Verdict::Slow { lasted },
+        (Verdict::Stalled { lasted: Some(_) }, lasted @ Some(_)) => Verdict::Stalled { lasted },
         (verdict, _) => verdict,
     }
 }
 
 fn verdict_from_reports(view: &ClusterView) -> Verdict {
     let evidence = Evidence::of(view);
-    let since_us = evidence.since_leader_us();
+    let since = evidence.since_leader();
     if evidence.is_known_stopped() {
-        return Verdict::Stalled { for_us: since_us.filter(|_| !view.stopped) };
+        return Verdict::Stalled { lasted: since.filter(|_| !view.stopped) };
     }
     if !evidence.has_current_report() {
-        return Verdict::Unknown { for_us: evidence.silent_us };
+        return Verdict::Unknown { silence: evidence.newest_report_age };
     }
     if view.engine.is_traced() && view.nodes.iter().all(|node| node.commit.is_none()) {
         // Logs show roles, and nothing about writes.
-        return Verdict::Unknown { for_us: None };
+        return Verdict::Unknown { silence: None };
     }
     if view.alarms.iter().any(|alarm| alarm.kind.stops_writes())
         || evidence.leader_fails_requests()
         || evidence.stalled_leader().is_some()
     {
-        return Verdict::Stalled { for_us: None };
+        return Verdict::Stalled { lasted: None };
     }
     // Treat an unknown waiting time as zero. This cannot make the cluster look healthy, because
     // `Idle` and `Ok` need further evidence below.
-    let waits_us = evidence.uncommitted_us().unwrap_or(0);
+    let waited = evidence.uncommitted_for().unwrap_or_default();
     let has_leader = evidence.commit_source().is_some();
-    let leaderless_us = since_us.unwrap_or(0);
-    let max_election_timeout_us = evidence.max_election_timeout_us;
+    let leaderless = since.unwrap_or_default();
+    let max_election_timeout = evidence.max_election_timeout;
     if !evidence.could_commit()
         || evidence.lacks_disk_quorum()
         || evidence.absent_majority().is_some()
-        || leaderless_us > evidence.timeouts_us(LEADERLESS_STALL)
-        || waits_us > evidence.timeouts_us(COMMIT_STALL)
+        || leaderless > evidence.timeouts(LEADERLESS_STALL)
+        || waited > evidence.timeouts(COMMIT_STALL)
     {
-        return Verdict::Stalled { for_us: Some(waits_us.max(leaderless_us)) };
+        return Verdict::Stalled { lasted: Some(waited.max(leaderless)) };
     }
-    if view.is_polled() && !has_leader && since_us.is_none() {
+    if view.is_polled() && !has_leader && since.is_none() {
         // No member reports whether it has a leader.
-        return Verdict::Unknown { for_us: None };
+        return Verdict::Unknown { silence: None };
     }
     // A new leader is not known to work until it commits its first entry.
-    let is_new = waits_us > 0 && evidence.leader().is_some_and(|leader| first_of_own_term(leader) > leader.commit);
+    let is_new = waited > ClusterDuration::ZERO
+        && evidence.leader().is_some_and(|leader| first_of_own_term(leader) > leader.commit);
     let lacks_majority = |leader| !view.members.is_majority(|voter| evidence.can_acknowledge(leader, voter));
     let waits_for_start = view.nodes.iter().any(|node| node.run_state == RunState::Starting)
         && evidence.leader().is_some_and(lacks_majority);
-    if !has_leader
-        || is_new
-        || waits_for_start
-        || leaderless_us > max_election_timeout_us
-        || waits_us > max_election_timeout_us
-    {
-        return Verdict::Slow { for_us: waits_us.max(leaderless_us) };
+    if !has_leader || is_new || waits_for_start || leaderless > max_election_timeout || waited > max_election_timeout {
+        return Verdict::Slow { lasted: waited.max(leaderless) };
     }
-    let Some(commit_source) = evidence.commit_source() else { return Verdict::Unknown { for_us: None } };
+    let Some(commit_source) = evidence.commit_source() else { return Verdict::Unknown { silence: None } };
     let vitals = &commit_source.vitals;
     // A native node counts applied commands only while it leads, so ignore the rate of a native
     // follower.
@@ -184,15 +193,17 @@ fn verdict_from_reports(view: &ClusterView) -> Verdict {
     let is_served = || evidence.reporting().any(|node| node.vitals.read_probe == Some(ReadProbe::Ok));
     // A leader of an older release raises no alarm about its backlog.
     if !is_written && evidence.leader().is_some_and(|leader| leader.native.is_some() && apply_lag(leader).is_some()) {
-        return Verdict::Slow { for_us: 0 };
+        return Verdict::Slow { lasted: ClusterDuration::ZERO };
     }
     // Without any index, writes cannot be seen, so the cluster must not be called idle.
     let has_polled_index =
         vitals.polling.is_some() && view.nodes.iter().any(|node| node.applied.or(node.commit).is_some());
     match (vitals.backlog, &vitals.read_probe) {
-        (_, Some(ReadProbe::Waiting { for_us })) if !is_written && !is_served() => Verdict::Slow { for_us: *for_us },
-        (Backlog::Unknown, _) if !is_written && !is_served() => Verdict::Unknown { for_us: None },
-        _ if waits_us == 0 && !is_written && (per_second.is_some() || has_polled_index) => Verdict::Idle,
+        (_, Some(ReadProbe::Waiting { lasted })) if !is_written && !is_served() => Verdict::Slow { lasted: *lasted },
+        (Backlog::Unknown, _) if !is_written && !is_served() => Verdict::Unknown { silence: None },
+        _ if waited == ClusterDuration::ZERO && !is_written && (per_second.is_some() || has_polled_index) => {
+            Verdict::Idle
+        }
         _ => Verdict::Ok { per_second, latency: vitals.apply_latency },
     }
 }
@@ -207,7 +218,7 @@ pub(crate) fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
     // Nodes do not change while the clock is stopped, so their last reports are still current.
     for connection in view.nodes.iter_mut().filter(|node| node.is_running()).filter_map(|node| node.connection.as_mut())
     {
-        connection.age_us = connection.age_us.and(Some(0));
+        connection.age = connection.age.and(Some(Duration::ZERO));
     }
     Cow::Owned(view)
 }
@@ -220,8 +231,8 @@ pub fn is_electing(view: &ClusterView) -> bool {
         Verdict::Slow { .. } => true,
         // In a cluster that the console started, it knows all faults. It can therefore predict that
         // an election will succeed, even if writes have already stalled.
-        Verdict::Stalled { for_us: Some(us) } => {
-            view.session.hosting != Hosting::Attached && us <= evidence.timeouts_us(COMMIT_STALL)
+        Verdict::Stalled { lasted: Some(lasted) } => {
+            view.session.hosting != Hosting::Attached && lasted <= evidence.timeouts(COMMIT_STALL)
         }
         _ => false,
     };
@@ -253,7 +264,7 @@ impl Evidence<'_> {
     pub(super) fn lacks_disk_quorum(&self) -> bool {
         let hangs = |id| {
             let is_stuck = |node: &NodeView| {
-                node.vitals.polling.is_some() && self.slow_disk_us(node) > Some(self.max_election_timeout_us)
+                node.vitals.polling.is_some() && self.slow_disk_latency(node) > Some(self.max_election_timeout)
             };
             self.is_disk_stalled(id) || self.view.node(id).is_some_and(is_stuck)
         };
@@ -279,7 +290,7 @@ impl Evidence<'_> {
         if self.commit_source().is_some() {
             return None;
         }
-        let is_overdue = self.since_leader_us().is_some_and(|us| us > self.max_election_timeout_us);
+        let is_overdue = self.since_leader().is_some_and(|since| since > self.max_election_timeout);
         if !self.view.knows_voters() {
             return is_overdue.then(Vec::new);
         }
@@ -316,11 +327,11 @@ impl Evidence<'_> {
     }
 }
 
-/// Returns how long writes have been unhealthy, from node reports or else from the session history.
-pub(crate) fn waiting_us(view: &ClusterView) -> Option<u64> {
+/// Like [`Verdict::displayed_us`], but falls back on the session history.
+pub(crate) fn unhealthy_us(view: &ClusterView) -> Option<u64> {
     let status = verdict(view);
-    let began_us = view.history.outage_began_us().filter(|_| !status.is_healthy());
-    status.for_us().or_else(|| began_us.map(|us| view.now_us.saturating_sub(us)))
+    let began = view.history.outage_began().filter(|_| !status.is_healthy());
+    status.displayed_us().or_else(|| began.map(|began| view.now.since(began).as_micros()))
 }
 
 /// Whether the cluster is healthy, has no client activity and runs in real time.

@@ -7,6 +7,7 @@ use super::overview::Overview;
 use super::report::{End, Report, Time};
 use super::timestamp;
 use crate::model::narrate::describe_leaderless;
+use crate::util::time::ClusterDuration;
 
 pub(super) struct Wording {
     pub label: &'static str,
@@ -73,7 +74,7 @@ impl fmt::Display for Time {
 
 impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}  {}", self.at, describe_leaderless(self.leaderless_us()))?;
+        writeln!(f, "{}  {}", self.at, describe_leaderless(self.leaderless_us().map(ClusterDuration::from_micros)))?;
         writeln!(f, "  {}: {}", wording(self.cause).label, self.text)?;
         for line in &self.evidence {
             let time = line.at.to_string();

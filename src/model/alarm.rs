@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
 use crate::raft::NodeId;
+use crate::util::time::ClusterTime;
 
 /// A non-fatal problem that a node has detected in itself or in a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,7 +19,8 @@ pub struct Alarm {
     /// The sequence number that the session assigns, starting at 1. Nodes leave it at 0.
     pub number: u64,
     /// The cluster time at which the session first saw the alarm.
-    pub since_us: u64,
+    #[serde(rename = "since_us")]
+    pub since: ClusterTime,
 }
 
 impl Alarm {
@@ -40,7 +42,7 @@ impl Alarm {
 
     /// An alarm about the node that reports it.
     pub(crate) const fn of_kind(node: NodeId, kind: AlarmKind, text: String) -> Self {
-        Self { node, kind, about: node, text, number: 0, since_us: 0 }
+        Self { node, kind, about: node, text, number: 0, since: ClusterTime::ZERO }
     }
 }
 

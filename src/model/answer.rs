@@ -9,6 +9,7 @@ use super::operation::OperationId;
 use super::refusal::RefusalCode;
 use crate::machine::{CommandSet, ReplyValue};
 use crate::raft::NodeId;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The result of an operation.
 #[derive(Clone, Debug)]
@@ -21,7 +22,7 @@ pub enum Answer {
         /// The last node to which the request was sent, if any.
         node: Option<NodeId>,
         /// The duration of the request, in cluster time.
-        elapsed_us: u64,
+        elapsed: ClusterDuration,
     },
     /// The current state of the cluster.
     Status(Arc<ClusterView>),
@@ -74,7 +75,7 @@ pub enum Observation {
     Branch {
         name: String,
         /// The current cluster time of the branch.
-        at_us: u64,
+        at: ClusterTime,
     },
     /// An operation has completed.
     Answered {

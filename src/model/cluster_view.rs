@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +18,7 @@ use super::node_view::NodeView;
 use super::operation::{self, LinkRule, Links, Pace};
 use super::safety::SafetyView;
 use crate::raft::{Configuration, NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime, UnixTime, micros, optional_micros};
 
 /// An active injected fault. Its link rules are in [`ClusterView::links`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,16 +29,18 @@ pub struct ActiveFault {
     pub text: String,
     /// The nodes that the fault affects.
     pub nodes: Vec<NodeId>,
-    /// The delay added to each disk write, in cluster time. `operation::STALLED_US` blocks all
+    /// The delay added to each disk write, in cluster time. `operation::STALLED` blocks all
     /// writes.
-    pub disk_delay_us: Option<u64>,
+    #[serde(rename = "disk_delay_us")]
+    pub disk_delay: Option<ClusterDuration>,
     /// Whether the fault simulates a full disk.
     pub disk_full: bool,
     /// The cluster time at which the fault began.
-    pub since_us: u64,
+    #[serde(rename = "since_us")]
+    pub since: ClusterTime,
     /// The real time until the fault expires, or `None` if it lasts until healed.
-    #[serde(rename = "left_us")]
-    pub remaining_us: Option<u64>,
+    #[serde(rename = "left_us", default, with = "optional_micros")]
+    pub remaining: Option<Duration>,
     /// The user who injected the fault, on a shared cluster.
     #[serde(rename = "by")]
     pub injected_by: Option<String>,
@@ -82,8 +86,8 @@ pub enum SessionMode {
         /// The granted access level.
         access: operation::Access,
         /// The real time until the session becomes read-only again.
-        #[serde(rename = "left_us")]
-        remaining_us: u64,
+        #[serde(rename = "left_us", with = "micros")]
+        remaining: Duration,
         /// The operator's reason for unlocking changes.
         reason: String,
     },
@@ -124,7 +128,7 @@ pub struct LoadView {
     pub per_second: u32,
     /// The cluster time until the load stops.
     #[serde(rename = "left_us")]
-    pub remaining_us: Option<u64>,
+    pub remaining: Option<ClusterDuration>,
 }
 
 /// Client request statistics since the session began.
@@ -155,12 +159,13 @@ pub struct ClusterView {
     pub name: String,
     /// The Raft implementation that the members run.
     pub engine: Arc<EngineInfo>,
-    /// Cluster time in microseconds.
-    pub now_us: u64,
-    /// Real time since the start in microseconds.
-    pub real_us: u64,
-    /// The local Unix time, or 0 if unknown.
-    pub unix_us: u64,
+    #[serde(rename = "now_us")]
+    pub now: ClusterTime,
+    #[serde(rename = "real_us")]
+    pub real_now: RealTime,
+    /// The local Unix time, or zero if unknown.
+    #[serde(rename = "unix_us")]
+    pub unix_time: UnixTime,
     /// How fast cluster time runs.
     pub pace: Pace,
     /// Whether the cluster's clock is stopped.
@@ -205,9 +210,9 @@ pub struct ClusterView {
     #[serde(skip)]
     pub limits: Limits,
     /// The members about which a finding awaits its second look, each with the
-    /// [`Self::watched_us`] of the first. `None` stands for the cluster as a whole.
+    /// [`Self::watched`] of the first. `None` stands for the cluster as a whole.
     #[serde(skip)]
-    pub doubts: BTreeMap<Option<NodeId>, u64>,
+    pub doubts: BTreeMap<Option<NodeId>, ClusterTime>,
     /// What the table of signals has covered, or `None` if the session has no such table.
     #[serde(skip)]
     pub coverage: Option<Arc<Coverage>>,
@@ -271,9 +276,9 @@ impl Default for ClusterView {
             version: 0,
             name: String::new(),
             engine: Arc::new(EngineInfo::native()),
-            now_us: 0,
-            real_us: 0,
-            unix_us: 0,
+            now: ClusterTime::ZERO,
+            real_now: RealTime::ZERO,
+            unix_time: UnixTime::ZERO,
             pace: Pace::REAL,
             stopped: false,
             seed: 0,
@@ -301,16 +306,18 @@ impl Default for ClusterView {
 
 impl ClusterView {
     /// Converts a cluster time to the local Unix time.
-    pub(crate) fn unix_us_at(&self, at_us: u64) -> Option<u64> {
-        // The cluster's clock may have stopped or changed speed since `at_us`. Extrapolate from the
+    pub(crate) fn unix_time_at(&self, at: ClusterTime) -> Option<UnixTime> {
+        // The cluster's clock may have stopped or changed speed since `at`. Extrapolate from the
         // last sample before that time.
         let samples = &self.history.samples;
-        let after = samples.partition_point(|sample| sample.at_us <= at_us);
+        let after = samples.partition_point(|sample| sample.at <= at);
         let known = after.checked_sub(1).and_then(|position| samples.get(position)).filter(|_| after < samples.len());
-        let (then_us, unix_us) = known.map_or((self.now_us, self.unix_us), |sample| (sample.at_us, sample.unix_us));
-        let since_us = i128::from(at_us) - i128::from(then_us);
-        let real_us = since_us * i128::from(self.pace.real) / i128::from(self.pace.cluster.max(1));
-        (unix_us > 0).then(|| u64::try_from(i128::from(unix_us) + real_us).ok()).flatten()
+        let (then, unix_time) = known.map_or((self.now, self.unix_time), |sample| (sample.at, sample.unix_time));
+        if unix_time == UnixTime::ZERO {
+            return None;
+        }
+        let distance = self.pace.to_real(at.abs_diff(then));
+        if at < then { unix_time.checked_sub(distance) } else { Some(unix_time + distance) }
     }
 
     #[must_use]
@@ -357,10 +364,13 @@ impl ClusterView {
         self.leader().map(|leader| (leader.id, leader.term)).or_else(|| self.unreachable_leader())
     }
 
-    /// Returns for how long the session has watched, by the clock that the members run on.
+    /// Returns the time since the session began to watch, by the clock that the members run on.
     #[must_use]
-    pub fn watched_us(&self) -> u64 {
-        if self.session.hosting == Hosting::Attached { self.real_us } else { self.now_us }
+    pub fn watched(&self) -> ClusterTime {
+        if self.session.hosting != Hosting::Attached {
+            return self.now;
+        }
+        ClusterTime::ZERO + Pace::REAL.to_cluster(self.real_now.since_start())
     }
 
     /// Whether the members are polled through an API, which exposes no entries, messages or timers.

@@ -6,44 +6,46 @@
 
 use std::collections::BTreeMap;
 
+use crate::util::time::{ClusterDuration, ClusterTime};
+
 /// Remembers since when each suspicion has been present in every look.
 #[derive(Debug)]
 pub(crate) struct Confirmation<K> {
-    now_us: u64,
+    now: ClusterTime,
     /// When the suspicions of the present look were first seen.
-    present: BTreeMap<K, u64>,
+    present: BTreeMap<K, ClusterTime>,
     /// The same for the previous look.
-    previous: BTreeMap<K, u64>,
-    doubts: BTreeMap<K, u64>,
+    previous: BTreeMap<K, ClusterTime>,
+    doubts: BTreeMap<K, ClusterTime>,
 }
 
 impl<K> Default for Confirmation<K> {
     fn default() -> Self {
-        Self { now_us: 0, present: BTreeMap::new(), previous: BTreeMap::new(), doubts: BTreeMap::new() }
+        Self { now: ClusterTime::ZERO, present: BTreeMap::new(), previous: BTreeMap::new(), doubts: BTreeMap::new() }
     }
 }
 
 impl<K: Clone + Ord> Confirmation<K> {
     /// Starts a new look. A suspicion that this look does not repeat is forgotten.
-    pub(crate) fn look(&mut self, now_us: u64) {
-        self.now_us = now_us;
+    pub(crate) fn look(&mut self, now: ClusterTime) {
+        self.now = now;
         self.previous = std::mem::take(&mut self.present);
         self.doubts.clear();
     }
 
-    /// Records a suspicion of the present look. Returns whether it has lasted for `needed_us`.
-    pub(crate) fn confirms(&mut self, key: K, needed_us: u64) -> bool {
-        let since_us = self.previous.get(&key).copied().unwrap_or(self.now_us);
-        self.present.insert(key.clone(), since_us);
-        let is_confirmed = self.now_us.saturating_sub(since_us) >= needed_us;
+    /// Records a suspicion of the present look. Returns whether it has lasted for `needed`.
+    pub(crate) fn confirms(&mut self, key: K, needed: ClusterDuration) -> bool {
+        let since = self.previous.get(&key).copied().unwrap_or(self.now);
+        self.present.insert(key.clone(), since);
+        let is_confirmed = self.now.since(since) >= needed;
         if !is_confirmed {
-            self.doubts.insert(key, since_us);
+            self.doubts.insert(key, since);
         }
         is_confirmed
     }
 
     /// Returns the suspicions that are not confirmed yet, each with the time of its first look.
-    pub(crate) const fn doubts(&self) -> &BTreeMap<K, u64> {
+    pub(crate) const fn doubts(&self) -> &BTreeMap<K, ClusterTime> {
         &self.doubts
     }
 }
@@ -56,13 +58,14 @@ mod tests {
     fn suspicion_is_confirmed_only_if_every_look_shows_it_for_long_enough() {
         let mut rule = Confirmation::default();
         let looks = [(0, "ab", ""), (1, "a", ""), (2, "ab", "a"), (3, "b", ""), (4, "ab", "b")];
-        for (now_us, seen, expected) in looks {
-            rule.look(now_us);
-            let confirmed: String = seen.chars().filter(|key| rule.confirms(*key, 2)).collect();
-            assert_eq!(confirmed, expected, "at {now_us}");
+        for (now, seen, expected) in looks {
+            rule.look(ClusterTime::from_micros(now));
+            let confirmed: String =
+                seen.chars().filter(|key| rule.confirms(*key, ClusterDuration::from_micros(2))).collect();
+            assert_eq!(confirmed, expected, "at {now}");
             assert_eq!(rule.doubts().len(), seen.len() - expected.len());
         }
-        rule.look(5);
+        rule.look(ClusterTime::from_micros(5));
         assert!(rule.doubts().is_empty());
     }
 }

@@ -1,12 +1,14 @@
 //! What a session has measured and what it could not, so that a healthy answer can say so.
 
+use std::time::Duration;
+
 use super::cause::Cause;
 use crate::raft::NodeId;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     /// How far back the readings of earlier runs reach, or `None` if there are none.
-    pub past_us: Option<u64>,
+    pub past: Option<Duration>,
     /// The resources that were measured on at least one member.
     pub measured: Vec<&'static str>,
     pub not_checked: Vec<String>,
@@ -34,5 +36,5 @@ pub struct Suspicion {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Repeats {
     pub times: usize,
-    pub within_us: u64,
+    pub within: Duration,
 }

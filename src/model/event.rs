@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::native_report::RunState;
 use crate::raft::{Event, Index, MessageKind, NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::duration;
 
 /// How a polled change begins if the member has become the leader, and what precedes its term. Recordings
@@ -20,8 +21,8 @@ pub(crate) const POLLED_TERM: &str = " in term ";
 pub struct ClusterEvent {
     /// The sequence number of the event. A gap means that events were dropped.
     pub number: u64,
-    /// Cluster time in microseconds.
-    pub at_us: u64,
+    #[serde(rename = "at_us")]
+    pub at: ClusterTime,
     #[serde(rename = "what")]
     pub kind: ClusterEventKind,
 }
@@ -96,7 +97,8 @@ pub enum ClusterEventKind {
         kind: String,
         text: String,
         /// How long the problem lasted, or `None` if it has just begun.
-        lasted_us: Option<u64>,
+        #[serde(rename = "lasted_us")]
+        lasted: Option<ClusterDuration>,
     },
     /// No node has won the election of a term, and none can. The session generates this event.
     LostElection {
@@ -109,7 +111,8 @@ pub enum ClusterEventKind {
     /// The servers' logs show that a leadership ended at this time.
     LeaderGone {
         /// For how long there was no leader at least, or `None` if the logs do not show it.
-        at_least_us: Option<u64>,
+        #[serde(rename = "at_least_us")]
+        at_least: Option<ClusterDuration>,
         cause: String,
     },
 }
@@ -118,23 +121,26 @@ pub enum ClusterEventKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OutagePhases {
     #[serde(rename = "for_us")]
-    pub duration_us: u64,
+    pub duration: ClusterDuration,
     /// The time until a node noticed the leader's failure. If there was no election, this field,
-    /// `elect_us` and `commit_us` are all `None`. The first two also are if the election began
+    /// `elect` and `commit` are all `None`. The first two also are if the election began
     /// before the outage.
-    pub detect_us: Option<u64>,
+    #[serde(rename = "detect_us")]
+    pub detect: Option<ClusterDuration>,
     /// The time from noticing the failure until a new leader was elected.
-    pub elect_us: Option<u64>,
+    #[serde(rename = "elect_us")]
+    pub elect: Option<ClusterDuration>,
     /// The time from the election until the new leader's first commit.
-    pub commit_us: Option<u64>,
+    #[serde(rename = "commit_us")]
+    pub commit: Option<ClusterDuration>,
 }
 
 /// Formats the outage, as in `450ms (detect 280ms, elect 120ms, first commit 50ms)`.
 impl fmt::Display for OutagePhases {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&duration(self.duration_us))?;
+        f.write_str(&duration(self.duration))?;
         let [Some(detect), Some(elect), Some(commit)] =
-            [self.detect_us, self.elect_us, self.commit_us].map(|us| us.map(duration))
+            [self.detect, self.elect, self.commit].map(|phase| phase.map(duration))
         else {
             return Ok(());
         };

@@ -2,6 +2,7 @@
 
 use super::operation::Operation;
 use crate::raft::{Index, NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The predicted effect of an operation on writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -9,7 +10,7 @@ pub enum ExpectedWrites {
     /// Writes continue under the same leader.
     Continue,
     /// Writes pause until a new leader commits. The bounds are measured from the operation's start.
-    Wait { min_us: u64, max_us: u64 },
+    Wait { min: ClusterDuration, max: ClusterDuration },
     /// Writes stop until the cluster changes again.
     Stop,
     /// The effect is unpredictable because of degraded links or a slow disk.
@@ -68,7 +69,7 @@ pub struct ObservedOutcome {
     pub commits: bool,
     /// The length of the outage. If none was recorded, the time from the operation until writes
     /// resumed or the observation ended.
-    pub waited_us: u64,
+    pub waited: ClusterDuration,
 }
 
 /// One of the predictions in a forecast: who will lead, or what will happen to writes.
@@ -122,7 +123,7 @@ impl ForecastEvaluation {
 pub struct PastForecast {
     /// The forecast's sequence number in this session, starting at 1.
     pub number: u64,
-    pub at_us: u64,
+    pub at: ClusterTime,
     pub forecast: Forecast,
     /// The forecast's result, or `None` while the outcome is pending.
     pub result: Option<ForecastEvaluation>,

@@ -3,13 +3,16 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::cluster_view::ClusterView;
 use super::event::{ClusterEvent, OutagePhases};
 use super::metrics::Latency;
+use super::pace::Pace;
 use crate::raft::{NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
 /// A cluster's write status, without details.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,12 +37,12 @@ impl VerdictKind {
     }
 }
 
-/// A timeline sample that covers about one second, starting at `at_us`.
+/// A timeline sample that covers about one second, starting at `at`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct TimelineSample {
-    pub at_us: u64,
+    pub at: ClusterTime,
     /// The Unix time at the start of the sample.
-    pub unix_us: u64,
+    pub unix_time: UnixTime,
     /// The worst write status during the sample.
     pub writes: VerdictKind,
     /// The highest term during the sample.
@@ -62,13 +65,13 @@ impl TimelineSample {
             later.writes.max(self.writes)
         };
         Self {
-            at_us: self.at_us,
-            unix_us: self.unix_us,
+            at: self.at,
+            unix_time: self.unix_time,
             writes,
             term: self.term.max(later.term),
             leader: later.leader.or(self.leader),
             per_second: later.per_second.or(self.per_second),
-            latency: if later.latency.p99_us >= self.latency.p99_us { later.latency } else { self.latency },
+            latency: if later.latency.p99 >= self.latency.p99 { later.latency } else { self.latency },
         }
     }
 }
@@ -104,9 +107,9 @@ pub struct PastFault {
     pub kind: FaultKind,
     /// The fault's command, or a node state such as `n3 crashed`.
     pub text: String,
-    pub began_us: u64,
+    pub began: ClusterTime,
     /// The end time, or `None` while the fault is active.
-    pub ended_us: Option<u64>,
+    pub ended: Option<ClusterTime>,
 }
 
 /// The events from before the session, merged from the nodes' journals.
@@ -119,7 +122,7 @@ pub struct JournalHistory {
     /// The nodes that keep no journal or run a version without journals.
     pub unknown: Vec<NodeId>,
     /// The Unix times of each node's unplanned restarts, including those during the session.
-    pub unplanned_restarts: BTreeMap<NodeId, Vec<u64>>,
+    pub unplanned_restarts: BTreeMap<NodeId, Vec<UnixTime>>,
     /// The number of journal events that were lost or unreadable.
     pub missing: u64,
 }
@@ -128,13 +131,25 @@ pub struct JournalHistory {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EarlierEvent {
     /// The time between the event and the start of the session.
-    pub before_start_us: u64,
+    pub before_start: Duration,
     /// The Unix time of the event, by the local clock.
-    pub unix_us: u64,
+    pub unix_time: UnixTime,
     /// Whether this was the last event before the node stopped.
     pub is_last: bool,
     /// The event, timestamped in its node's cluster time.
     pub event: ClusterEvent,
+}
+
+impl EarlierEvent {
+    /// Returns how far before the session the event lies on the axis of cluster time. The pace of
+    /// that time is unknown, so it counts as real time.
+    pub(crate) fn distance(&self) -> ClusterDuration {
+        Pace::REAL.to_cluster(self.before_start)
+    }
+
+    pub(crate) fn ago(&self, now: ClusterTime) -> ClusterDuration {
+        self.distance() + now.since_start()
+    }
 }
 
 /// The observed leader of one term.
@@ -143,7 +158,7 @@ pub struct PastLeader {
     pub term: Term,
     pub leader: NodeId,
     /// The time of the election, or else the time at which the node was first seen as leader.
-    pub since_us: u64,
+    pub since: ClusterTime,
 }
 
 /// A node that has raised its term while it was cut off from a working leader.
@@ -161,14 +176,15 @@ pub struct LoneCandidate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Return {
     pub term: Term,
-    pub at_us: u64,
+    pub at: ClusterTime,
 }
 
 /// A node's peak replication lag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeakLag {
     pub node: NodeId,
-    pub at_us: u64,
+    #[serde(rename = "at_us")]
+    pub at: ClusterTime,
     /// The number of entries that the node lacked.
     pub entries: u64,
 }
@@ -181,9 +197,10 @@ pub(crate) const RECENT_TERMS: u64 = 8;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatusHistory {
     /// The start of the ongoing outage.
-    pub outage_began_us: Option<u64>,
+    #[serde(rename = "outage_began_us")]
+    pub outage_began: Option<ClusterTime>,
     /// The times of the most recent elections.
-    pub elections: Vec<(Term, u64)>,
+    pub elections: Vec<(Term, ClusterTime)>,
     pub lags: Vec<PeakLag>,
 }
 
@@ -193,7 +210,7 @@ pub struct ClusterHistory {
     /// The observed leaders, oldest first.
     pub leaders: Vec<PastLeader>,
     /// When each observed election began, by term.
-    pub elections: BTreeMap<Term, u64>,
+    pub elections: BTreeMap<Term, ClusterTime>,
     /// The terms that began with a transfer of leadership.
     pub transfers: Vec<Term>,
     pub lone_candidates: Vec<LoneCandidate>,
@@ -219,18 +236,18 @@ impl ClusterHistory {
         let recent = self.leaders.iter().rev().take(RECENT_TERMS as usize);
         self.recorded.clone().or_else(|| {
             self.current_sample.map(|_| StatusHistory {
-                outage_began_us: self.outage_began_us(),
-                elections: recent.map(|led| (led.term, led.since_us)).collect(),
+                outage_began: self.outage_began(),
+                elections: recent.map(|led| (led.term, led.since)).collect(),
                 lags: self.lags.clone(),
             })
         })
     }
 
     /// Returns the start of the ongoing outage.
-    pub(crate) fn outage_began_us(&self) -> Option<u64> {
+    pub(crate) fn outage_began(&self) -> Option<ClusterTime> {
         match &self.recorded {
-            Some(recorded) => recorded.outage_began_us,
-            None => self.ongoing_outage().map(|outage| outage.began_us),
+            Some(recorded) => recorded.outage_began,
+            None => self.ongoing_outage().map(|outage| outage.began),
         }
     }
 
@@ -239,40 +256,44 @@ impl ClusterHistory {
     }
 
     pub(crate) fn ongoing_outage(&self) -> Option<&Interruption> {
-        self.interruptions.last().filter(|last| last.ended_us.is_none())
+        self.interruptions.last().filter(|last| last.ended.is_none())
     }
 
-    /// Returns the outages that were not over at `since_us`, oldest first.
-    pub(crate) fn outages_since(&self, since_us: u64) -> impl Iterator<Item = &Interruption> {
-        self.interruptions.iter().filter(move |outage| outage.ended_us.is_none_or(|us| us > since_us))
+    /// Returns the outages that were not over at `since`, oldest first.
+    pub(crate) fn outages_since(&self, since: ClusterTime) -> impl Iterator<Item = &Interruption> {
+        self.interruptions.iter().filter(move |outage| outage.ended.is_none_or(|ended| ended > since))
     }
 
-    /// Returns the history as it was known at `now_us`.
-    pub(crate) fn until(&self, now_us: u64) -> Self {
-        let is_over = |at_us: &u64| *at_us <= now_us;
-        let known = |began_us: u64| began_us <= now_us;
+    /// Returns the history as it was known at `now`.
+    pub(crate) fn until(&self, now: ClusterTime) -> Self {
+        let is_over = |at: &ClusterTime| *at <= now;
+        let known = |began: ClusterTime| began <= now;
         let interruption = |item: &Interruption| Interruption {
-            noticed_us: item.noticed_us.filter(is_over),
-            elected_us: item.elected_us.filter(is_over),
-            ended_us: item.ended_us.filter(is_over),
+            noticed: item.noticed.filter(is_over),
+            elected: item.elected.filter(is_over),
+            ended: item.ended.filter(is_over),
             ..item.clone()
         };
-        let fault = |item: &PastFault| PastFault { ended_us: item.ended_us.filter(is_over), ..item.clone() };
-        let samples = self.samples.iter().chain(&self.current_sample).take_while(|item| known(item.at_us)).copied();
-        let lone =
-            |item: &LoneCandidate| LoneCandidate { returned: item.returned.filter(|it| known(it.at_us)), ..*item };
+        let fault = |item: &PastFault| PastFault { ended: item.ended.filter(is_over), ..item.clone() };
+        let samples = self.samples.iter().chain(&self.current_sample).take_while(|item| known(item.at)).copied();
+        let lone = |item: &LoneCandidate| LoneCandidate { returned: item.returned.filter(|it| known(it.at)), ..*item };
         Self {
             transfers: self.transfers.clone(),
             lone_candidates: self.lone_candidates.iter().map(lone).collect(),
-            leaders: self.leaders.iter().filter(|item| known(item.since_us)).copied().collect(),
-            elections: self.elections.iter().filter(|(_, us)| known(**us)).map(|(term, us)| (*term, *us)).collect(),
-            interruptions: self.interruptions.iter().filter(|item| known(item.began_us)).map(interruption).collect(),
-            lags: self.lags.iter().filter(|item| known(item.at_us)).copied().collect(),
+            leaders: self.leaders.iter().filter(|item| known(item.since)).copied().collect(),
+            elections: self
+                .elections
+                .iter()
+                .filter(|(_, began)| known(**began))
+                .map(|(term, began)| (*term, *began))
+                .collect(),
+            interruptions: self.interruptions.iter().filter(|item| known(item.began)).map(interruption).collect(),
+            lags: self.lags.iter().filter(|item| known(item.at)).copied().collect(),
             journals: Arc::clone(&self.journals),
             samples: Arc::new(samples.collect()),
             current_sample: None,
             recorded: None,
-            faults: self.faults.iter().filter(|item| known(item.began_us)).map(fault).collect(),
+            faults: self.faults.iter().filter(|item| known(item.began)).map(fault).collect(),
         }
     }
 }
@@ -280,13 +301,13 @@ impl ClusterHistory {
 /// A period in which writes were slow or stalled.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Interruption {
-    pub began_us: u64,
+    pub began: ClusterTime,
     /// The time at which a node first requested votes, if there was an election.
-    pub noticed_us: Option<u64>,
+    pub noticed: Option<ClusterTime>,
     /// The time at which the leader that ended the outage was elected, if there was an election.
-    pub elected_us: Option<u64>,
+    pub elected: Option<ClusterTime>,
     /// The time at which writes resumed, or `None` during the outage.
-    pub ended_us: Option<u64>,
+    pub ended: Option<ClusterTime>,
     /// The cluster view that best shows the cause of the outage.
     pub view: Arc<ClusterView>,
     /// Set if only the servers' logs show the outage.
@@ -296,20 +317,20 @@ pub struct Interruption {
 /// A period without a leader, according to logs. Clients usually waited longer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LoggedOutage {
-    pub at_least_us: Option<u64>,
+    pub at_least: Option<ClusterDuration>,
     pub cause: String,
 }
 
 impl Interruption {
     /// Returns the duration of the outage and its phases. An ongoing outage is measured up to
-    /// `now_us`.
-    pub(crate) fn outage(&self, now_us: u64) -> OutagePhases {
-        let until = |to: Option<u64>, from: Option<u64>| Some(to?.saturating_sub(from?));
+    /// `now`.
+    pub(crate) fn outage(&self, now: ClusterTime) -> OutagePhases {
+        let until = |to: Option<ClusterTime>, from: Option<ClusterTime>| Some(to?.since(from?));
         OutagePhases {
-            duration_us: self.ended_us.unwrap_or(now_us).saturating_sub(self.began_us),
-            detect_us: until(self.noticed_us, Some(self.began_us)),
-            elect_us: until(self.elected_us, self.noticed_us),
-            commit_us: until(self.ended_us, self.elected_us),
+            duration: self.ended.unwrap_or(now).since(self.began),
+            detect: until(self.noticed, Some(self.began)),
+            elect: until(self.elected, self.noticed),
+            commit: until(self.ended, self.elected),
         }
     }
 }
@@ -326,8 +347,8 @@ mod tests {
         for (operation, kind) in [
             (Operation::Partition(vec![vec![NodeId(1)]]), FaultKind::Partition),
             (Operation::Isolate(target), FaultKind::Isolation),
-            (Operation::CrashFor { target, duration_us: 1_000_000 }, FaultKind::TimedCrash),
-            (Operation::SlowDisk { node: target, delay_us: 1_000 }, FaultKind::Other),
+            (Operation::CrashFor { target, duration: Duration::from_secs(1) }, FaultKind::TimedCrash),
+            (Operation::SlowDisk { node: target, delay: ClusterDuration::from_millis(1) }, FaultKind::Other),
         ] {
             assert_eq!(FaultKind::of_command(&print(&operation)), kind);
         }

@@ -3,6 +3,8 @@
 //! Unresponsive nodes count as down. A link must work in both directions, because a leader needs
 //! replies. A delay of an election timeout or more counts as a cut. Healing has no impact.
 
+use std::time::Duration;
+
 use super::cluster_view::{ClusterView, Hosting, LinkState};
 use super::faults::{ClockRate, Rules};
 use super::grammar;
@@ -10,7 +12,9 @@ use super::member_plan::MemberPlan;
 use super::narrate::safe;
 use super::node_view::NodeView;
 use super::operation::{LinkRule, Links, MemberOperation, Operation, Target};
-use crate::raft::{Configuration, NodeId, TICK_US, Ticks, format_node_ids};
+use super::pace::TICK;
+use crate::raft::{Configuration, NodeId, Ticks, format_node_ids};
+use crate::util::time::ClusterDuration;
 use crate::util::units::or_dash;
 
 /// The rule that drops all messages on a link.
@@ -113,15 +117,14 @@ pub(super) fn target_nodes(view: &ClusterView, target: Target) -> Vec<NodeId> {
 
 /// The shortest election timeout that any node reports, in ticks.
 pub(crate) fn shortest_election_timeout(nodes: &[NodeView]) -> Ticks {
-    let timeouts = nodes.iter().filter_map(|node| Some(node.vitals.election_timeout_us? / TICK_US));
+    let timeouts = nodes.iter().filter_map(|node| Some(node.vitals.election_timeout? / TICK));
     timeouts.min().unwrap_or(TIMEOUT_TICKS)
 }
 
 /// The median of the election timeouts that the nodes report, in ticks. One member with a very
 /// short timeout must not make every normal wait look like a fault.
 pub(crate) fn usual_election_timeout(nodes: &[NodeView]) -> Ticks {
-    let mut timeouts: Vec<_> =
-        nodes.iter().filter_map(|node| Some(node.vitals.election_timeout_us? / TICK_US)).collect();
+    let mut timeouts: Vec<_> = nodes.iter().filter_map(|node| Some(node.vitals.election_timeout? / TICK)).collect();
     timeouts.sort_unstable();
     timeouts.get(timeouts.len() / 2).copied().unwrap_or(TIMEOUT_TICKS)
 }
@@ -131,7 +134,9 @@ fn severs(view: &ClusterView, rule: LinkRule) -> bool {
     match rule {
         LinkRule::Cut { .. } => true,
         LinkRule::Loss { .. } | LinkRule::Corrupt { .. } => rule.stops_all(),
-        LinkRule::Delay { delay_us, .. } => delay_us >= shortest_election_timeout(&view.nodes) * TICK_US,
+        LinkRule::Delay { delay_us, .. } => {
+            ClusterDuration::from_micros(delay_us) >= shortest_election_timeout(&view.nodes) * TICK
+        }
         LinkRule::Duplicate { .. } | LinkRule::Reorder { .. } | LinkRule::Bandwidth { .. } => false,
     }
 }
@@ -209,16 +214,16 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
 }
 
 /// Returns the form of a fault that an attached console can undo.
-pub(crate) fn undoable(fault: Operation, duration_us: u64) -> Operation {
+pub(crate) fn undoable(fault: Operation, duration: Duration) -> Operation {
     match fault {
-        Operation::Crash(target) => Operation::CrashFor { target, duration_us },
+        Operation::Crash(target) => Operation::CrashFor { target, duration },
         other => other,
     }
 }
 
 /// Returns how long a fault on an attached cluster lasts, unless the user says otherwise.
-pub(crate) const fn default_ttl(loses_quorum: bool) -> std::time::Duration {
-    std::time::Duration::from_secs(if loses_quorum { 30 } else { 60 })
+pub(crate) const fn default_ttl(loses_quorum: bool) -> Duration {
+    Duration::from_secs(if loses_quorum { 30 } else { 60 })
 }
 
 /// Whether the operation's effect on an attached cluster ends when the session closes. This is true
@@ -227,9 +232,9 @@ pub(crate) const fn ends_with_session(operation: &Operation) -> bool {
     match operation {
         Operation::Isolate(_) | Operation::Partition(_) | Operation::FillDisk(_) | Operation::CrashFor { .. } => true,
         Operation::Link { rule, .. } => !rule.is_noop(),
-        Operation::SlowDisk { delay_us, .. } => *delay_us > 0,
+        Operation::SlowDisk { delay, .. } => !delay.is_zero(),
         Operation::SkewClock { rate, .. } => !rate.is_normal(),
-        Operation::Load { duration_us, .. } => duration_us.is_none(),
+        Operation::Load { duration, .. } => duration.is_none(),
         Operation::Submit { .. }
         | Operation::Read { .. }
         | Operation::Crash(_)
@@ -300,7 +305,7 @@ pub(crate) fn undo_only(operation: &Operation) -> Vec<Operation> {
     match operation {
         Operation::Link { links, .. } => vec![Operation::HealLinks(*links)],
         Operation::Isolate(Target::Node(node)) => vec![Operation::HealLinks(Links::Of(*node))],
-        Operation::SlowDisk { node, .. } => vec![Operation::SlowDisk { node: *node, delay_us: 0 }],
+        Operation::SlowDisk { node, .. } => vec![Operation::SlowDisk { node: *node, delay: ClusterDuration::ZERO }],
         Operation::SkewClock { node, .. } => vec![Operation::SkewClock { node: *node, rate: ClockRate::NORMAL }],
         _ => undo_all(operation),
     }

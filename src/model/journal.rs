@@ -39,10 +39,7 @@ pub struct JournalPart {
 
 /// Returns the times of the restarts of `id` that followed neither a requested stop nor an injected
 /// fault. `events` are those of a journal, oldest first, each with its time.
-pub(crate) fn unplanned_restarts<'a>(
-    id: NodeId,
-    events: impl Iterator<Item = (&'a ClusterEventKind, u64)>,
-) -> Vec<u64> {
+pub(crate) fn unplanned_restarts<'a, T>(id: NodeId, events: impl Iterator<Item = (&'a ClusterEventKind, T)>) -> Vec<T> {
     let mut restarts = Vec::new();
     let mut is_planned = false;
     for (kind, time) in events {

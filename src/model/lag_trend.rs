@@ -4,7 +4,8 @@
 //! replica falls behind if it advances, still lacks what was committed seconds ago, and lags by more
 //! than it did then.
 
-use super::timing::STUCK_US;
+use super::timing::STUCK_TIME;
+use crate::util::time::ClusterTime;
 
 /// A smaller lag is not followed.
 pub(crate) const LAG_MIN: u64 = 100;
@@ -12,7 +13,7 @@ pub(crate) const LAG_MIN: u64 = 100;
 /// The commit indices of a replica and its leader at one moment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Positions {
-    pub at_us: u64,
+    pub at: ClusterTime,
     pub own: u64,
     pub leader: u64,
 }
@@ -31,13 +32,13 @@ pub(crate) struct LagTrend {
 
 impl LagTrend {
     /// Continues a trend with a new reading. Returns `None` if the replica keeps up.
-    pub(crate) const fn follow(trend: Option<Self>, now: Positions) -> Option<Self> {
+    pub(crate) fn follow(trend: Option<Self>, now: Positions) -> Option<Self> {
         if now.lag() < LAG_MIN {
             return None;
         }
         match trend {
             Some(Self { earlier, .. }) if now.own < earlier.leader => {
-                if now.at_us < earlier.at_us + STUCK_US {
+                if now.at < earlier.at + STUCK_TIME {
                     return trend;
                 }
                 Some(Self { earlier: now, is_growing: now.own > earlier.own && now.lag() > earlier.lag() })
@@ -47,8 +48,8 @@ impl LagTrend {
     }
 
     /// Returns the time of the reading with which the next ones are compared.
-    pub(crate) const fn since_us(self) -> u64 {
-        self.earlier.at_us
+    pub(crate) const fn since(self) -> ClusterTime {
+        self.earlier.at
     }
 
     /// Returns the evidence if the replica is falling behind.
@@ -74,7 +75,11 @@ mod tests {
             for second in 0..10 {
                 trend = LagTrend::follow(
                     trend,
-                    Positions { at_us: second * 1_000_000, own: second * own_rate, leader: lag + second * leader_rate },
+                    Positions {
+                        at: ClusterTime::from_micros(second * 1_000_000),
+                        own: second * own_rate,
+                        leader: lag + second * leader_rate,
+                    },
                 );
                 assert_eq!(
                     trend.and_then(LagTrend::evidence).is_some(),

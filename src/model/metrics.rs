@@ -1,16 +1,21 @@
 //! The measurements that a node reports about its log, disk and network links.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
 use super::recent::RecentActivity;
 use crate::raft::{Digest, Index, LogPosition, MessageKind, NodeId};
+use crate::util::time::{ClusterDuration, ClusterTime, Span, optional_micros};
 
-/// The median and 99th percentile of a latency, in microseconds. Both are `None` before the first
-/// sample.
+/// The median and 99th percentile of a latency. Both are `None` before the first sample.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Latency {
-    pub p50_us: Option<u64>,
-    pub p99_us: Option<u64>,
+#[serde(bound = "S: Span")]
+pub struct Latency<S = ClusterDuration> {
+    #[serde(rename = "p50_us", default, with = "optional_micros")]
+    pub p50: Option<S>,
+    #[serde(rename = "p99_us", default, with = "optional_micros")]
+    pub p99: Option<S>,
 }
 
 /// What a node has measured since it started.
@@ -29,7 +34,7 @@ pub struct Metrics {
     /// The number of elections in which the node was a candidate.
     pub elections: u64,
     /// The real time that the disk takes to write and sync a group of writes.
-    pub sync: Latency,
+    pub sync: Latency<Duration>,
     /// How long the oldest pending write has waited in real time, or `None` if all writes are
     /// durable.
     pub unsynced_us: Option<u64>,
@@ -135,23 +140,24 @@ pub struct ProbeCounts {
     pub message_bytes: u64,
 }
 
-/// A node's measurements of the links to and from one peer. Times are in microseconds on the node's
-/// cluster clock.
+/// A node's measurements of the links to and from one peer. Times are on the node's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LinkMeasurements {
     pub peer: NodeId,
     /// The time at which this node began to expect probes from the peer. It is reset when this node
     /// resumes from a pause, and repeatedly while a fault rule on this node cuts the link.
-    pub due_since_us: u64,
+    #[serde(rename = "due_since_us")]
+    pub due_since: ClusterTime,
     /// The time at which the peer's newest probe arrived.
     #[serde(rename = "heard_at_us")]
-    pub last_received_us: Option<u64>,
+    pub last_received: Option<ClusterTime>,
     /// The loss on the link from the peer.
     pub lost_from: ProbeLoss,
     /// The loss on the link to the peer, as last reported by the peer.
     pub lost_to: ProbeLoss,
     /// The round-trip time, excluding the time spent at the peer.
-    pub round_trip_us: Option<u64>,
+    #[serde(rename = "round_trip_us")]
+    pub round_trip: Option<ClusterDuration>,
     /// The peer's clock offset, or `None` if it is unknown or both nodes share a clock.
     pub clock: Option<ClockOffset>,
     pub counts: ProbeCounts,

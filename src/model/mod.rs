@@ -78,12 +78,12 @@ pub use log_entry::{EntryContent, LogEntry};
 pub(crate) use member_plan::MemberPlan;
 pub use metrics::{ClockOffset, Dropped, Latency, LinkMeasurements, LogFacts, Metrics, ProbeCounts, ProbeLoss};
 pub use native_report::{Delays, DiskSpace, NativeReport, NodeEnvironment, PeerTraffic, RunState, Traffic};
-pub(crate) use node_view::STALE_US;
+pub(crate) use node_view::STALE_AGE;
 pub use node_view::{
     Backlog, ConnectFailure, ConnectionInfo, DatabaseSize, FollowerProgress, IndirectEvidence, LinkTraffic,
-    MemberLabel, NodeReport, NodeView, PeerContact, Polling, ReadProbe, SourceStatus, Vitals,
+    MemberLabel, NodeReport, NodeView, PeerContact, Polling, ReadProbe, RecentGrowth, SourceStatus, Vitals,
 };
-pub(crate) use operation::STALLED_US;
+pub(crate) use operation::STALLED;
 pub use operation::{
     Access, Capabilities, ClockRate, Condition, ElectionRules, LinkRule, Links, MemberOperation, Operation,
     OperationId, Pace, ReadLevel, Request, StoredFile, Supported, Target,

@@ -9,11 +9,13 @@ use super::client_outcome::ClientOutcome;
 use super::cluster_view::ClusterView;
 use super::event::{ClusterEvent, ClusterEventKind};
 use super::native_report::RunState;
+use super::pace::TICK;
 use crate::machine::{self, CommandSet};
 use crate::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal};
-use crate::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, MessageKind, NodeId, TICK_US, Term};
+use crate::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, MessageKind, NodeId, Term};
 use crate::util::text::clip;
 pub(crate) use crate::util::text::safe;
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::{age, duration, size};
 
 /// The maximum width of a quoted command, in terminal cells.
@@ -57,7 +59,7 @@ pub(crate) fn severity(cluster_event: &ClusterEvent) -> Severity {
             ..
         }
         | ClusterEventKind::Note { .. }
-        | ClusterEventKind::Finding { lasted_us: None, .. }
+        | ClusterEventKind::Finding { lasted: None, .. }
         | ClusterEventKind::Forecast { was_correct: Some(false), .. }
         | ClusterEventKind::LeaderGone { .. }
         | ClusterEventKind::LostElection { .. }
@@ -126,8 +128,8 @@ pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
         ClusterEventKind::Faults { message } => Some(format!("by the operator: {}", safe(message))),
         ClusterEventKind::Clock { message } | ClusterEventKind::Forecast { message, .. } => Some(safe(message)),
         ClusterEventKind::LostElection { term, votes, needed } => Some(describe_lost_election(*term, votes, *needed)),
-        ClusterEventKind::LeaderGone { at_least_us, cause } => {
-            Some(format!("{}: {}", describe_leaderless(*at_least_us), safe(cause)))
+        ClusterEventKind::LeaderGone { at_least, cause } => {
+            Some(format!("{}: {}", describe_leaderless(*at_least), safe(cause)))
         }
         ClusterEventKind::Outage(outage) => Some(format!("writes waited {outage}")),
         ClusterEventKind::Dropped { from, to, kind, count } => match kind {
@@ -208,7 +210,7 @@ pub(crate) fn election_retry(cluster_event: &ClusterEvent) -> Option<(NodeId, Te
 /// Remembers the run states of the nodes, to describe a node that is running again after being
 /// unreachable, sealed or paused. No Raft event reports this, because the node did not restart.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Returns(BTreeMap<NodeId, (RunState, u64)>);
+pub(crate) struct Returns(BTreeMap<NodeId, (RunState, ClusterTime)>);
 
 impl Returns {
     pub(crate) const fn new() -> Self {
@@ -218,8 +220,8 @@ impl Returns {
     /// Records an event, and returns its description if it is such a return.
     pub(crate) fn describe(&mut self, event: &ClusterEvent) -> Option<String> {
         let ClusterEventKind::RunState { node, run_state } = &event.kind else { return None };
-        let (before, since_us) = self.0.insert(*node, (run_state.clone(), event.at_us))?;
-        let lasted = age(event.at_us.saturating_sub(since_us));
+        let (before, since) = self.0.insert(*node, (run_state.clone(), event.at))?;
+        let lasted = age(event.at.since(since));
         match (before, run_state) {
             (RunState::Unreachable { .. }, RunState::Running) => {
                 Some(format!("{node} is reachable again after {lasted}"))
@@ -240,7 +242,7 @@ pub(crate) fn describe_answer(answer: &Answer) -> String {
 pub(crate) fn describe_answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
     match answer {
         Answer::Done(text) => safe(text),
-        Answer::Client { outcome, node, elapsed_us } => client_outcome(outcome, *node, *elapsed_us, commands),
+        Answer::Client { outcome, node, elapsed } => client_outcome(outcome, *node, *elapsed, commands),
         Answer::Status(view) => describe_leader(view),
         Answer::Refused { message, .. } => format!("refused: {}", safe(message)),
         Answer::TimedOut { message } => format!("timed out: {}", safe(message)),
@@ -277,8 +279,13 @@ pub(crate) const SESSION_EXPIRED: &str =
     "the client's session has expired; the command may have been applied: read to find out";
 
 /// Describes the outcome of a client command or query.
-fn client_outcome(outcome: &ClientOutcome, node: Option<NodeId>, elapsed_us: u64, commands: &dyn CommandSet) -> String {
-    let took = duration(elapsed_us);
+fn client_outcome(
+    outcome: &ClientOutcome,
+    node: Option<NodeId>,
+    elapsed: ClusterDuration,
+    commands: &dyn CommandSet,
+) -> String {
+    let took = duration(elapsed);
     match outcome {
         ClientOutcome::Applied { position, reply } => {
             let reply = commands.describe_reply(reply);
@@ -327,7 +334,7 @@ fn describe_raft_event(node: NodeId, event: &Event) -> String {
         EventKind::ElectionTimeout { waited_ticks } => {
             format!(
                 "{node} received no heartbeat for {}: its election timeout expired (§5.2)",
-                duration(waited_ticks * TICK_US)
+                duration(*waited_ticks * TICK)
             )
         }
         EventKind::BecamePreCandidate { campaign_term } => {
@@ -528,10 +535,10 @@ fn describe_lost_election(term: Term, votes: &[(NodeId, usize)], needed: usize) 
 }
 
 /// Describes the time between two leaders, as far as logs show it.
-pub(crate) fn describe_leaderless(at_least_us: Option<u64>) -> String {
-    match at_least_us {
-        Some(0) => "leader replaced".to_owned(),
-        Some(us) => format!("no leader for at least {}", duration(us)),
+pub(crate) fn describe_leaderless(at_least: Option<ClusterDuration>) -> String {
+    match at_least {
+        Some(ClusterDuration::ZERO) => "leader replaced".to_owned(),
+        Some(lasted) => format!("no leader for at least {}", duration(lasted)),
         None => "no known leader".to_owned(),
     }
 }

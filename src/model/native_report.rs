@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::metrics::{Dropped, LinkMeasurements, LogFacts, Metrics};
 use crate::raft::status::Status;
 use crate::raft::{NodeId, Ticks};
+use crate::util::time::RealTime;
 
 /// Part of the reason of a node that has halted on a full disk. Released nodes send this text.
 pub(crate) const HALT_DISK_FULL: &str = "the disk is full";
@@ -27,7 +28,8 @@ pub enum RunState {
     /// The node's process exited without a clean shutdown, through an injected or a real crash.
     Crashed {
         /// The time of the crash, in real time since the session began.
-        at_us: u64,
+        #[serde(rename = "at_us")]
+        at: RealTime,
     },
     /// The node stopped itself after a fatal error.
     Halted {
@@ -38,7 +40,8 @@ pub enum RunState {
     /// The node does not respond, and may or may not be running.
     Unreachable {
         /// The time at which contact was lost, in real time since the session began.
-        since_us: u64,
+        #[serde(rename = "since_us")]
+        since: RealTime,
         /// The most recent connection error.
         #[serde(rename = "why")]
         reason: String,

@@ -3,6 +3,7 @@
 //! A value that an engine does not report is `None`, and must never be treated as zero or healthy.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,17 +12,19 @@ use super::figures::Figures;
 use super::log_entry::{EntryContent, LogEntry};
 use super::metrics::Latency;
 use super::native_report::{NativeReport, NodeEnvironment, RunState};
+use super::pace::TICK;
 use super::sent::SentMessage;
 use crate::raft::event::ProgressMode;
 use crate::raft::status::{PeerStatus, Status};
-use crate::raft::{Configuration, Epoch, Index, LogPosition, NodeId, Role, TICK_US, Term};
+use crate::raft::{Configuration, Epoch, Index, LogPosition, NodeId, Role, Term};
+use crate::util::time::{ClusterDuration, ClusterTime, micros, optional_micros};
 
 /// The real-time age at which a node's report is stale.
-pub(crate) const STALE_US: u64 = 2_000_000;
+pub(crate) const STALE_AGE: Duration = Duration::from_secs(2);
 
 /// The shortest observation from which a database's growth is extrapolated. It covers two of the
 /// compactions that Kubernetes runs every five minutes.
-const GROWTH_WINDOW_MIN_US: u64 = 600_000_000;
+const GROWTH_WINDOW_MIN: Duration = Duration::from_secs(600);
 
 /// The Raft state that a member reports about itself.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -54,7 +57,8 @@ pub struct FollowerProgress {
     pub in_flight: Option<(usize, u64)>,
     /// The cluster time since the follower's last response. This is a lower bound for polled
     /// members.
-    pub silent_us: Option<u64>,
+    #[serde(rename = "silent_us")]
+    pub silence: Option<ClusterDuration>,
     /// The acknowledged and total bytes of a snapshot in transfer.
     pub snapshot: Option<(u64, u64)>,
     /// Whether the follower counts toward a commit quorum. It does not while it is quarantined,
@@ -68,8 +72,8 @@ pub enum Backlog {
     #[default]
     Unknown,
     Empty,
-    /// The oldest entry in the backlog has waited this long, in microseconds of cluster time.
-    Waiting(u64),
+    /// The oldest entry in the backlog has waited this long.
+    Waiting(ClusterDuration),
 }
 
 /// A member's health metrics. For polled members, ages are lower bounds, measured from when the
@@ -77,18 +81,23 @@ pub enum Backlog {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Vitals {
     /// The shortest election timeout, in cluster time.
-    pub election_timeout_us: Option<u64>,
+    #[serde(rename = "election_timeout_us")]
+    pub election_timeout: Option<ClusterDuration>,
     /// Cluster time since the member last knew of a working leader.
-    pub since_leader_us: Option<u64>,
+    #[serde(rename = "since_leader_us")]
+    pub since_leader: Option<ClusterDuration>,
     /// For how long a polled member has had its present role and leader.
-    pub in_role_us: Option<u64>,
+    #[serde(rename = "in_role_us")]
+    pub in_role_for: Option<ClusterDuration>,
     pub backlog: Backlog,
     /// How long the oldest unsynced write has been waiting for the disk, in real time.
-    pub unsynced_us: Option<u64>,
+    #[serde(rename = "unsynced_us", default, with = "optional_micros")]
+    pub unsynced_for: Option<Duration>,
     /// The latency of disk syncs, in real time.
-    pub sync: Latency,
+    pub sync: Latency<Duration>,
     /// The median sync latency over the last few seconds.
-    pub recent_sync_us: Option<u64>,
+    #[serde(rename = "recent_sync_us", default, with = "optional_micros")]
+    pub recent_sync: Option<Duration>,
     pub applied_per_second: Option<f32>,
     /// The latency from proposing a command to applying it.
     pub apply_latency: Latency,
@@ -98,8 +107,8 @@ pub struct Vitals {
     /// Byte counters for each peer. They are used for engines whose members send each other no
     /// probes.
     pub traffic: Vec<LinkTraffic>,
-    /// The number of leaders that the member's process has seen, and its uptime in microseconds.
-    pub leaders_seen: Option<(u64, u64)>,
+    /// The number of leaders that the member's process has seen, and its uptime.
+    pub leaders_seen: Option<(u64, ClusterDuration)>,
     /// Whether the member has pre-vote enabled.
     pub pre_vote: Option<bool>,
     /// The polling status, or `None` if the member streams its state.
@@ -113,16 +122,18 @@ pub struct Vitals {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Polling {
     /// The shortest polling interval.
-    #[serde(rename = "every_us")]
-    pub interval_us: u64,
+    #[serde(rename = "every_us", with = "micros")]
+    pub interval: Duration,
     /// Whether the console has polled the member for long enough to notice a counter that has
     /// stopped increasing.
     pub is_warm: bool,
     /// How long ago the counters were read.
-    pub counters_age_us: Option<u64>,
+    #[serde(rename = "counters_age_us")]
+    pub counters_age: Option<ClusterDuration>,
     pub sources: Vec<SourceStatus>,
     /// The age of the process when its counters were read.
-    pub uptime_us: Option<u64>,
+    #[serde(rename = "uptime_us")]
+    pub uptime: Option<ClusterDuration>,
     /// When the process started, by its own clock.
     #[serde(skip)]
     pub started_unix_ms: Option<u64>,
@@ -151,18 +162,24 @@ pub struct DatabaseSize {
     /// The size that the database would have after defragmentation.
     pub in_use_bytes: Option<u64>,
     pub quota_bytes: Option<u64>,
-    /// The recent growth, as (bytes, interval in microseconds).
-    pub growth: Option<(u64, u64)>,
+    pub growth: Option<RecentGrowth>,
 }
 
+/// By how many bytes a database has grown lately, and in what time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RecentGrowth(pub u64, #[serde(with = "micros")] pub Duration);
+
 impl DatabaseSize {
-    /// Returns the microseconds until the database reaches its quota at the recent growth rate.
+    /// Returns the time until the database reaches its quota at the recent growth rate.
     /// Returns `None` if it is not growing, was watched too briefly, or has no known quota.
-    pub(crate) fn time_to_quota_us(&self) -> Option<u64> {
-        let (grown, within_us) =
-            self.growth.filter(|(grown, within_us)| *grown > 0 && *within_us >= GROWTH_WINDOW_MIN_US)?;
+    pub(crate) fn time_to_quota(&self) -> Option<Duration> {
+        let RecentGrowth(grown, within) = self.growth?;
+        if grown == 0 || within < GROWTH_WINDOW_MIN {
+            return None;
+        }
         let free = self.quota_bytes?.saturating_sub(self.bytes);
-        u64::try_from(u128::from(free) * u128::from(within_us) / u128::from(grown)).ok()
+        let micros = u128::from(free) * within.as_micros() / u128::from(grown);
+        u64::try_from(micros).ok().map(Duration::from_micros)
     }
 }
 
@@ -172,7 +189,8 @@ pub enum ReadProbe {
     Ok,
     /// The read has had no answer for two election timeouts or more.
     Waiting {
-        for_us: u64,
+        #[serde(rename = "for_us")]
+        lasted: ClusterDuration,
     },
     Failed {
         #[serde(rename = "why")]
@@ -187,13 +205,15 @@ pub struct LinkTraffic {
     pub received_bytes: u64,
     pub sent_bytes: u64,
     /// Nothing has arrived from the peer for at least this long.
-    pub silent_us: u64,
+    #[serde(rename = "silent_us")]
+    pub silence: ClusterDuration,
     /// An upper bound on the time since data last arrived, or `None` if the counter has never
     /// increased.
     #[serde(rename = "heard_within_us")]
-    pub received_within_us: Option<u64>,
+    pub received_within: Option<ClusterDuration>,
     /// The member has been sending data other than keepalives to the peer for at least this long.
-    pub sending_us: u64,
+    #[serde(rename = "sending_us")]
+    pub sending_for: ClusterDuration,
 }
 
 /// The name and ID of a member of an external engine.
@@ -269,9 +289,11 @@ pub struct ConnectionInfo {
     /// The node's control address, or empty if unknown.
     pub address: String,
     /// The real time since the node's last report, or `None` before the first.
-    pub age_us: Option<u64>,
+    #[serde(rename = "age_us", default, with = "optional_micros")]
+    pub age: Option<Duration>,
     /// The real-time latency of the last request.
-    pub round_trip_us: Option<u64>,
+    #[serde(rename = "round_trip_us", default, with = "optional_micros")]
+    pub round_trip: Option<Duration>,
     /// The node's software version, or empty if unknown.
     pub version: String,
     /// Whether the node accepts injected faults, if known.
@@ -301,8 +323,8 @@ pub struct IndirectEvidence {
 /// What one member reports about its contact with another. The most favorable value sorts first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum PeerContact {
-    /// The last contact was at most this many microseconds ago.
-    Within(u64),
+    /// The last contact was at most this long ago.
+    Within(ClusterDuration),
     /// A connection is open, although the process behind it may be frozen.
     Connected,
     /// The console needs more samples to tell whether the two members are in contact.
@@ -311,9 +333,9 @@ pub enum PeerContact {
 }
 
 impl PeerContact {
-    /// Adds `by_us` to the age of the last contact.
-    pub(crate) const fn aged(self, by_us: u64) -> Self {
-        if let Self::Within(us) = self { Self::Within(us.saturating_add(by_us)) } else { self }
+    /// Adds `by` to the age of the last contact.
+    pub(crate) fn aged(self, by: ClusterDuration) -> Self {
+        if let Self::Within(age) = self { Self::Within(age + by) } else { self }
     }
 }
 
@@ -355,7 +377,8 @@ pub struct NodeView {
     #[serde(skip)]
     pub data: Option<super::DataSample>,
     /// The cluster time of the node's last report, measured from that node's own start.
-    pub reported_us: u64,
+    #[serde(rename = "reported_us")]
+    pub reported_at: ClusterTime,
     /// Details that only raft-tui's own nodes report. The verdict on whether writes succeed must
     /// not depend on these details.
     #[serde(rename = "own")]
@@ -370,7 +393,7 @@ impl From<&PeerStatus> for FollowerProgress {
             next_index: Some(peer.next_index),
             mode: Some(peer.mode),
             in_flight: Some((peer.in_flight_messages, peer.in_flight_bytes)),
-            silent_us: Some(peer.silent_ticks.saturating_mul(TICK_US)),
+            silence: Some(peer.silent_ticks * TICK),
             snapshot: peer.snapshot,
             counted: peer.counted,
         }
@@ -393,10 +416,13 @@ impl From<&NativeReport> for NodeReport {
             followers: (status.role == Role::Leader).then(|| status.peers.iter().map(Into::into).collect()),
             configuration: Some(status.configuration.clone()),
             vitals: Vitals {
-                election_timeout_us: Some(report.election_timeout_ticks.saturating_mul(TICK_US)),
-                since_leader_us: Some(metrics.since_leader_us),
-                backlog: metrics.uncommitted_us.map_or(Backlog::Empty, Backlog::Waiting),
-                unsynced_us: metrics.unsynced_us,
+                election_timeout: Some(report.election_timeout_ticks * TICK),
+                since_leader: Some(ClusterDuration::from_micros(metrics.since_leader_us)),
+                backlog: metrics
+                    .uncommitted_us
+                    .map(ClusterDuration::from_micros)
+                    .map_or(Backlog::Empty, Backlog::Waiting),
+                unsynced_for: metrics.unsynced_us.map(Duration::from_micros),
                 sync: metrics.sync,
                 applied_per_second: Some(metrics.applied_per_second),
                 apply_latency: metrics.apply_latency,
@@ -434,7 +460,7 @@ impl NodeView {
             sent: Vec::new(),
             tail: Arc::default(),
             data: None,
-            reported_us: 0,
+            reported_at: ClusterTime::ZERO,
             native: None,
         }
     }
@@ -455,7 +481,7 @@ impl NodeView {
     /// Whether the node is believed to be running but its last report is too old to trust.
     pub(crate) fn is_stale(&self) -> bool {
         self.is_running()
-            && self.connection.as_ref().and_then(|connection| connection.age_us).is_some_and(|age| age >= STALE_US)
+            && self.connection.as_ref().and_then(|connection| connection.age).is_some_and(|age| age >= STALE_AGE)
     }
 
     /// Whether the console has not yet sampled a polled member for long enough to judge it.

@@ -9,12 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::simulation::SimulationOperation;
 use super::topic::Topic;
 use crate::raft::{Index, NodeId};
+use crate::util::time::ClusterDuration;
 
 pub use super::faults::{ClockRate, LinkRule, Links};
 pub use super::pace::Pace;
 
 /// The disk delay value that blocks writes indefinitely.
-pub(crate) const STALLED_US: u64 = u64::MAX;
+pub(crate) const STALLED: ClusterDuration = ClusterDuration::MAX;
 
 /// Matches a response to its request within a session.
 pub type OperationId = u64;
@@ -212,7 +213,7 @@ pub enum Operation {
     /// Crash a node, which comes back at `Restart` or after this much real time.
     CrashFor {
         target: Target,
-        duration_us: u64,
+        duration: Duration,
     },
     /// Suspend a node's process. Its timers fire late after it resumes.
     Pause(Target),
@@ -237,8 +238,8 @@ pub enum Operation {
     /// Delay each write to a node's disk. A delay of zero removes the fault.
     SlowDisk {
         node: Target,
-        /// The delay in cluster time. `STALLED_US` blocks writes until the fault ends.
-        delay_us: u64,
+        /// The delay in cluster time. `STALLED` blocks writes until the fault ends.
+        delay: ClusterDuration,
     },
     /// Leave no space on a node's disk: the node halts at its next write.
     FillDisk(Target),
@@ -264,14 +265,14 @@ pub enum Operation {
         /// The number of commands per second of cluster time.
         per_second: u32,
         /// The duration in cluster time, or `None` to run until [`Operation::LoadStop`].
-        duration_us: Option<u64>,
+        duration: Option<ClusterDuration>,
     },
     LoadStop,
     /// Wait until a condition is met or the timeout expires.
     Wait {
         condition: Condition,
         /// The timeout, in real time.
-        timeout_us: u64,
+        timeout: Duration,
     },
     Status,
     /// Request a diagnosis.
@@ -288,7 +289,7 @@ pub enum Operation {
     Arm {
         access: Access,
         /// The real time after which the console becomes read-only again.
-        duration_us: u64,
+        duration: Duration,
         /// The operator's reason, which every node records in its audit log.
         reason: String,
     },

@@ -18,11 +18,11 @@ pub(crate) fn project(view: &ClusterView, operation: &Operation) -> Option<Clust
     if let Operation::Restart(target) | Operation::Unpause(target) = operation {
         forget_probes(&mut projected, &impact::target_nodes(view, *target));
     }
-    // On a node with an injected disk delay, that delay explains `unsynced_us`. Clear the field, so
+    // On a node with an injected disk delay, that delay explains `unsynced_for`. Clear the field, so
     // that the disk does not look slow if the operation heals the fault.
-    let delayed = view.faults.iter().filter(|fault| fault.disk_delay_us.is_some()).flat_map(|fault| &fault.nodes);
+    let delayed = view.faults.iter().filter(|fault| fault.disk_delay.is_some()).flat_map(|fault| &fault.nodes);
     for node in projected.nodes.iter_mut().filter(|node| delayed.clone().any(|id| *id == node.id)) {
-        node.vitals.unsynced_us = None;
+        node.vitals.unsynced_for = None;
     }
     Some(projected)
 }
@@ -36,7 +36,7 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
     match operation {
         Operation::Crash(target) | Operation::CrashFor { target, .. } => change(&mut projected, *target, &|node| {
             if !matches!(node.run_state, RunState::Halted { .. }) {
-                node.run_state = RunState::Crashed { at_us: view.real_us };
+                node.run_state = RunState::Crashed { at: view.real_now };
                 node.set_waiting(matches!(operation, Operation::CrashFor { .. }));
             }
         }),
@@ -63,13 +63,13 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
                 node.leader = None;
             }
         }),
-        Operation::SlowDisk { node, delay_us } => {
+        Operation::SlowDisk { node, delay } => {
             let nodes = impact::target_nodes(view, *node);
-            for fault in projected.faults.iter_mut().filter(|fault| fault.disk_delay_us.is_some()) {
+            for fault in projected.faults.iter_mut().filter(|fault| fault.disk_delay.is_some()) {
                 fault.nodes.retain(|node| !nodes.contains(node));
             }
-            let disk_delay_us = Some(*delay_us).filter(|us| *us > 0);
-            projected.faults.push(ActiveFault { nodes, disk_delay_us, ..ActiveFault::default() });
+            let disk_delay = Some(*delay).filter(|delay| !delay.is_zero());
+            projected.faults.push(ActiveFault { nodes, disk_delay, ..ActiveFault::default() });
         }
         Operation::Isolate(_) | Operation::Partition(_) | Operation::Link { .. } => {
             let ends_cuts = matches!(operation, Operation::Partition(_));

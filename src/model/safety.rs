@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::raft::NodeId;
+use crate::util::time::ClusterTime;
 
 /// A safety rule that is checked on a running cluster. The console shows one row per rule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -93,8 +94,9 @@ pub enum SafetyVerdict {
         evidence: String,
         /// The node on which the violation was observed, if any.
         node: Option<NodeId>,
-        /// The cluster time at which the violation was detected, in microseconds.
-        at_us: u64,
+        /// The cluster time at which the violation was detected.
+        #[serde(rename = "at_us")]
+        at: ClusterTime,
     },
     /// There is currently not enough data to check the rule.
     Unknown {

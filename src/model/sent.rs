@@ -5,9 +5,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::raft::message::AppendOutcome;
 use crate::raft::{Envelope, Index, Message, MessageKind, NodeId};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
-/// How long a sent message stays visible to observers, in microseconds of cluster time.
-pub(crate) const SENT_RETENTION_US: u64 = 200_000;
+/// How long a sent message stays visible to observers.
+pub(crate) const SENT_RETENTION: ClusterDuration = ClusterDuration::from_millis(200);
 
 /// A summary of the newest message of one kind on a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,15 +21,17 @@ pub struct SentMessage {
     pub is_success: Option<bool>,
     /// The index of the last log entry that the message carries or acknowledges, if any.
     pub index: Option<Index>,
-    /// The send time, in microseconds of cluster time.
-    pub sent_us: u64,
+    /// The send time.
+    #[serde(rename = "sent_us")]
+    pub sent_at: ClusterTime,
     /// The delivery time, or `None` if a fault drops the message.
-    pub due_us: Option<u64>,
+    #[serde(rename = "due_us")]
+    pub due_at: Option<ClusterTime>,
 }
 
 impl SentMessage {
-    /// Summarizes a message that was sent at `sent_us`.
-    pub(crate) fn new(envelope: &Envelope, sent_us: u64, due_us: Option<u64>) -> Self {
+    /// Summarizes a message that was sent at `sent_at`.
+    pub(crate) fn new(envelope: &Envelope, sent_at: ClusterTime, due_at: Option<ClusterTime>) -> Self {
         let (is_success, index) = match &envelope.message {
             Message::PreVoteReply { granted, .. } | Message::RequestVoteReply { granted } => (Some(*granted), None),
             Message::AppendEntries(append) => (None, append.entries.last().map(|entry| entry.index)),
@@ -50,6 +53,6 @@ impl SentMessage {
             | Message::TransferVote { .. }
             | Message::Removed { .. } => (None, None),
         };
-        Self { to: envelope.to, kind: envelope.message.kind(), is_success, index, sent_us, due_us }
+        Self { to: envelope.to, kind: envelope.message.kind(), is_success, index, sent_at, due_at }
     }
 }

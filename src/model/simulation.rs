@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::faults::MessagePattern;
 use crate::raft::{NodeId, Role};
+use crate::util::time::ClusterTime;
 use crate::util::units::exact_duration;
 
 /// An operation on a simulated cluster.
@@ -13,8 +14,7 @@ pub enum SimulationOperation {
     Step,
     /// Start a new branch from an earlier time. The original run is kept as a separate branch.
     Rewind {
-        /// Cluster time in microseconds.
-        to_us: u64,
+        to: ClusterTime,
         /// The name of the new branch.
         branch: Option<String>,
     },
@@ -80,8 +80,10 @@ impl fmt::Display for SimulationOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Step => write!(f, "step"),
-            Self::Rewind { to_us, branch: None } => write!(f, "rewind {}", exact_duration(*to_us)),
-            Self::Rewind { to_us, branch: Some(branch) } => write!(f, "rewind {} {branch}", exact_duration(*to_us)),
+            Self::Rewind { to, branch: None } => write!(f, "rewind {}", exact_duration(to.since_start())),
+            Self::Rewind { to, branch: Some(branch) } => {
+                write!(f, "rewind {} {branch}", exact_duration(to.since_start()))
+            }
             Self::Branch(None) => write!(f, "branch"),
             Self::Branch(Some(branch)) => write!(f, "branch {branch}"),
             Self::Compare(branch) => write!(f, "compare {branch}"),

@@ -2,13 +2,15 @@
 //!
 //! Some of these times only work together. Their order is checked when the program is compiled.
 
+use crate::util::time::ClusterDuration;
+
 /// A multiple of a cluster's shortest election timeout, in tenths.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timeouts(u64);
 
 impl Timeouts {
-    pub(crate) const fn of(self, election_timeout_us: u64) -> u64 {
-        election_timeout_us.saturating_mul(self.0) / 10
+    pub(crate) fn of(self, election_timeout: ClusterDuration) -> ClusterDuration {
+        election_timeout * self.0 / 10
     }
 }
 
@@ -51,20 +53,20 @@ pub(crate) const COMMIT_STALL: Timeouts = Timeouts(100);
 pub(crate) const SLOW_WRITES: Timeouts = Timeouts(120);
 
 /// How long a suspicion must last if a race between two readings could have produced it.
-pub(crate) const SECOND_LOOK_US: u64 = 2_000_000;
+pub(crate) const SECOND_LOOK: ClusterDuration = ClusterDuration::from_secs(2);
 
 /// A member is stuck if it stays at one entry for this long while the leader is ahead.
-pub(crate) const STUCK_US: u64 = 4_000_000;
+pub(crate) const STUCK_TIME: ClusterDuration = ClusterDuration::from_secs(4);
 
 /// A command times the members' responses for this long, but waits only a little for that alone.
-pub(crate) const FIRST_LOOK_US: u64 = 1_800_000;
-pub(crate) const FIRST_LOOK_EXTRA_US: u64 = 750_000;
+pub(crate) const FIRST_LOOK: ClusterDuration = ClusterDuration::from_millis(1_800);
+pub(crate) const FIRST_LOOK_EXTRA: ClusterDuration = ClusterDuration::from_millis(750);
 
 /// How long `check` watches if something is suspicious. Monitoring systems often allow ten seconds.
-pub(crate) const CHECK_WATCH_US: u64 = 6_000_000;
+pub(crate) const CHECK_WATCH: ClusterDuration = ClusterDuration::from_secs(6);
 
 /// How long `why` watches if something is suspicious. It covers two periods of telemetry.
-pub(crate) const WHY_WATCH_US: u64 = 25_000_000;
+pub(crate) const WHY_WATCH: ClusterDuration = ClusterDuration::from_secs(25);
 
 const _: () = {
     assert!(LONGEST_ELECTION.0 < BLOCKED_LINK.0, "an election must not look like a blocked link");

@@ -12,6 +12,8 @@ use crate::raft::message::AppendOutcome;
 use crate::raft::{
     Cause, Envelope, Event, EventKind, Index, LogPosition, Message, MessageKind, NodeId, Role, Status, TICK_US, Ticks,
 };
+use crate::util::time::ClusterDuration;
+use crate::util::time::Span;
 
 /// The maximum number of samples kept for percentiles.
 pub(crate) const SAMPLES_MAX: usize = 1024;
@@ -49,14 +51,14 @@ pub(crate) struct Samples {
     histogram: Histogram,
     /// The percentiles, cached until the next sample so that an idle node does not recompute them
     /// for each report.
-    latency: Option<Latency>,
+    percentiles: Option<(u64, u64)>,
 }
 
 impl Samples {
     /// Adds a sample, evicting the oldest one from the percentile window if that is full.
     pub(crate) fn add(&mut self, us: u64) {
         self.histogram.add(us);
-        self.latency = None;
+        self.percentiles = None;
         if self.ring.len() == SAMPLES_MAX {
             self.ring.pop_front();
         }
@@ -64,23 +66,28 @@ impl Samples {
     }
 
     /// Returns the percentiles of the recent samples.
-    pub(crate) fn latency(&mut self) -> Latency {
-        if let Some(latency) = self.latency {
-            return latency;
+    pub(crate) fn latency<S: Span>(&mut self) -> Latency<S> {
+        if self.percentiles.is_none() && !self.ring.is_empty() {
+            let mut samples: Vec<_> = self.ring.iter().copied().collect();
+            let last = samples.len() - 1;
+            // Use `select_nth_unstable`, because a full sort would cost more than the rest of the
+            // report.
+            let mut select = |percentile: usize| *samples.select_nth_unstable(last * percentile / 100).1;
+            self.percentiles = Some((select(50), select(99)));
         }
-        let mut samples: Vec<_> = self.ring.iter().copied().collect();
-        let Some(last) = samples.len().checked_sub(1) else { return Latency::default() };
-        // Use `select_nth_unstable`, because a full sort would cost more than the rest of the
-        // report.
-        let mut select = |percentile: usize| Some(*samples.select_nth_unstable(last * percentile / 100).1);
-        *self.latency.insert(Latency { p50_us: select(50), p99_us: select(99) })
+        let (p50, p99) = self.percentiles.unzip();
+        Latency { p50: p50.map(S::from_micros), p99: p99.map(S::from_micros) }
     }
 
     /// Like [`Self::latency`], but the 99th percentile of fewer than 100 samples is the slowest.
     /// Nodes leave that one out, so that a single slow sync raises no alarm.
     pub(crate) fn latency_with_slowest(&mut self) -> Latency {
-        let latency = self.latency();
-        if self.ring.len() < 100 { Latency { p99_us: self.ring.iter().copied().max(), ..latency } } else { latency }
+        let latency: Latency = self.latency();
+        if self.ring.len() < 100 {
+            Latency { p99: self.ring.iter().copied().max().map(ClusterDuration::from_micros), ..latency }
+        } else {
+            latency
+        }
     }
 }
 

@@ -15,6 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{BLOCK_BYTES_MAX, Block, Recording, format1};
 use crate::util::text::sanitize_str;
+use crate::util::time::ClusterTime;
 use crate::util::{durable, input, output};
 
 /// The file format version. Increase it when the encoding of a record changes. The test that reads
@@ -115,7 +116,7 @@ impl Block {
         let mut rest = Vec::with_capacity(BLOCK_HEADER_BYTES + compressed.len());
         rest.extend_from_slice(&self.first_ms.to_le_bytes());
         rest.extend_from_slice(&self.last_ms.to_le_bytes());
-        rest.extend_from_slice(&self.last_us.to_le_bytes());
+        rest.extend_from_slice(&self.last_at.as_micros().to_le_bytes());
         rest.extend_from_slice(&(compressed.len() as u32).to_le_bytes());
         rest.extend_from_slice(&compressed);
         [BLOCK_MARKER.as_slice(), &xxh3_64(&rest).to_le_bytes(), &rest].concat()
@@ -266,5 +267,6 @@ fn parse_block(bytes: &[u8]) -> Option<Block> {
     let (_length, compressed) = rest.split_first_chunk::<4>()?;
     let [first_ms, last_ms, last_us] = [first_ms, last_ms, last_us].map(|bytes| u64::from_le_bytes(*bytes));
     let is_valid = xxh3_64(checked) == u64::from_le_bytes(*checksum) && first_ms <= last_ms;
-    is_valid.then(|| Block { first_ms, last_ms, last_us, compressed: BlockData::Memory(compressed.into()) })
+    let last_at = ClusterTime::from_micros(last_us);
+    is_valid.then(|| Block { first_ms, last_ms, last_at, compressed: BlockData::Memory(compressed.into()) })
 }

@@ -3,6 +3,8 @@
 //! These types mirror the layout of that format and must never change. A file in `tests/fixtures`
 //! tests them.
 
+use std::time::Duration;
+
 use serde::Deserialize;
 
 use super::{Block, BlockError, Record, TimedRecord};
@@ -12,6 +14,7 @@ use crate::model::{
 };
 use crate::raft::{Configuration, Index, LogPosition, NodeId, PeerStatus, Role, Term};
 use crate::util::codec;
+use crate::util::time::{ClusterTime, RealTime, UnixTime};
 
 #[derive(Deserialize)]
 enum OldRecord {
@@ -83,8 +86,8 @@ impl From<OldNode> for NodeView {
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address,
-            age_us,
-            round_trip_us,
+            age: age_us.map(Duration::from_micros),
+            round_trip: round_trip_us.map(Duration::from_micros),
             version,
             pod: None,
             chaos,
@@ -95,7 +98,7 @@ impl From<OldNode> for NodeView {
             connection,
             environment: old.environment,
             sent: old.sent,
-            reported_us: old.reported_us,
+            reported_at: ClusterTime::from_micros(old.reported_us),
             ..Self::new(old.id, old.run_state, old.native)
         }
     }
@@ -106,9 +109,9 @@ impl From<OldView> for ClusterView {
         Self {
             version: old.version,
             name: old.name,
-            now_us: old.now_us,
-            real_us: old.real_us,
-            unix_us: old.unix_us,
+            now: ClusterTime::from_micros(old.now_us),
+            real_now: RealTime::from_micros(old.real_us),
+            unix_time: UnixTime::from_micros(old.unix_us),
             pace: old.pace,
             stopped: old.stopped,
             seed: old.seed,
@@ -136,7 +139,7 @@ pub(super) fn convert(block: &Block) -> Result<Block, BlockError> {
             OldRecord::View(view) => Record::View(Box::new((*view).into())),
             OldRecord::Event(event) => Record::Event(event),
             OldRecord::Answer { at_us, line, is_good } => {
-                Record::Answer { at_us, line, is_ok: is_good, is_milestone: true }
+                Record::Answer { at: ClusterTime::from_micros(at_us), line, is_ok: is_good, is_milestone: true }
             }
         };
         let encoded = codec::encode(&TimedRecord { at_ms, record }).map_err(|_| BlockError)?;

@@ -28,6 +28,7 @@ use crate::model::{
 };
 use crate::raft::{EventKind, NodeId};
 use crate::util::text::sanitize_str;
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::{codec, labels, units};
 
 /// Once a block reaches this uncompressed size, it ends with the next recorded view.
@@ -56,8 +57,7 @@ pub enum Record {
     Event(ClusterEvent),
     /// An operation that the user requested, with its result.
     Answer {
-        /// Cluster time in microseconds.
-        at_us: u64,
+        at: ClusterTime,
         /// The sanitized text, such as `crash n3: n3 crashed`. Values are masked if the session
         /// masks them.
         line: String,
@@ -125,8 +125,8 @@ pub struct TimedRecord {
 pub struct Block {
     pub first_ms: u64,
     pub last_ms: u64,
-    /// The cluster time of the latest view, or 0 if there is none.
-    pub last_us: u64,
+    /// The cluster time of the latest view, or zero if there is none.
+    pub last_at: ClusterTime,
     compressed: BlockData,
 }
 
@@ -136,8 +136,8 @@ pub struct Block {
 pub struct BlockError;
 
 impl Block {
-    fn compress(first_ms: u64, last_ms: u64, last_us: u64, records: &[u8]) -> Self {
-        Self { first_ms, last_ms, last_us, compressed: compression::compress(records).into() }
+    fn compress(first_ms: u64, last_ms: u64, last_at: ClusterTime, records: &[u8]) -> Self {
+        Self { first_ms, last_ms, last_at, compressed: compression::compress(records).into() }
     }
 
     /// Decompresses and decodes the block's records.
@@ -214,7 +214,7 @@ pub struct SessionRecorder {
     open: Vec<u8>,
     first_ms: u64,
     last_ms: u64,
-    last_us: u64,
+    last_at: ClusterTime,
 }
 
 impl SessionRecorder {
@@ -232,7 +232,7 @@ impl SessionRecorder {
             open: Vec::new(),
             first_ms: 0,
             last_ms: 0,
-            last_us: 0,
+            last_at: ClusterTime::ZERO,
         }
     }
 
@@ -277,7 +277,7 @@ impl SessionRecorder {
     }
 
     fn append(&mut self, at_ms: u64, record: Record) {
-        let now_us = if let Record::View(view) = &record { Some(view.now_us) } else { None };
+        let now = if let Record::View(view) = &record { Some(view.now) } else { None };
         let at_ms = at_ms.max(self.last_ms);
         // Drop a record that is too large to encode, rather than failing the console.
         let Ok(bytes) = codec::encode(&TimedRecord { at_ms, record }) else { return };
@@ -288,11 +288,11 @@ impl SessionRecorder {
             self.first_ms = at_ms;
         }
         self.last_ms = at_ms;
-        self.ends_with_view = now_us.is_some();
-        self.last_us = now_us.unwrap_or(self.last_us);
+        self.ends_with_view = now.is_some();
+        self.last_at = now.unwrap_or(self.last_at);
         self.open.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
         self.open.extend_from_slice(&bytes);
-        if now_us.is_some() && (self.open.len() >= BLOCK_BYTES || at_ms >= self.first_ms + BLOCK_MS) {
+        if now.is_some() && (self.open.len() >= BLOCK_BYTES || at_ms >= self.first_ms + BLOCK_MS) {
             self.close();
         }
     }
@@ -311,31 +311,31 @@ impl SessionRecorder {
     }
 
     /// Records a view in which only writes have progressed. Such a view is kept if it is the first
-    /// in `interval_us` of cluster time, or close to a record other than a commit or an apply.
-    pub(crate) fn record_steady(&mut self, at_ms: u64, view: &ClusterView, interval_us: u64) {
+    /// in `interval` of cluster time, or close to a record other than a commit or an apply.
+    pub(crate) fn record_steady(&mut self, at_ms: u64, view: &ClusterView, interval: ClusterDuration) {
         let record = Record::View(Box::new(view.clone()));
         self.is_steady = true;
-        if at_ms >= self.settled_ms && view.now_us / interval_us == self.last_us / interval_us {
+        if at_ms >= self.settled_ms && view.now.periods(interval) == self.last_at.periods(interval) {
             self.skipped = Some(TimedRecord { at_ms, record });
         } else {
             self.record(at_ms, record);
         }
     }
 
-    /// Discards the records after the cluster time `now_us`.
-    pub(crate) fn truncate_after(&mut self, now_us: u64) {
+    /// Discards the records after the cluster time `now`.
+    pub(crate) fn truncate_after(&mut self, now: ClusterTime) {
         self.skipped = None;
         self.close();
         let mut from = None;
-        while let Some(block) = self.blocks.pop_back_if(|block| block.last_us > now_us) {
+        while let Some(block) = self.blocks.pop_back_if(|block| block.last_at > now) {
             from = Some(block);
         }
         let Some(block) = from else { return };
         self.last_ms = block.first_ms;
         for TimedRecord { at_ms, record } in block.records().unwrap_or_default() {
             match &record {
-                Record::View(view) if view.now_us > now_us => return,
-                Record::Event(event) if event.at_us > now_us => {}
+                Record::View(view) if view.now > now => return,
+                Record::Event(event) if event.at > now => {}
                 _ => self.record(at_ms, record),
             }
         }
@@ -345,7 +345,7 @@ impl SessionRecorder {
         if self.open.is_empty() {
             return;
         }
-        self.blocks.push_back(Block::compress(self.first_ms, self.last_ms, self.last_us, &self.open));
+        self.blocks.push_back(Block::compress(self.first_ms, self.last_ms, self.last_at, &self.open));
         self.open.clear();
         let mut kept: usize = self.blocks.iter().map(|block| block.compressed.bytes().len()).sum();
         while kept > self.max_bytes && self.blocks.len() > 1 {
@@ -372,7 +372,7 @@ impl SessionRecorder {
     #[must_use]
     pub fn recording(&self) -> Recording {
         let open =
-            (!self.open.is_empty()).then(|| Block::compress(self.first_ms, self.last_ms, self.last_us, &self.open));
+            (!self.open.is_empty()).then(|| Block::compress(self.first_ms, self.last_ms, self.last_at, &self.open));
         Recording { blocks: self.blocks.iter().cloned().chain(open).collect() }
     }
 }

@@ -21,6 +21,7 @@ use crate::raft::{
 };
 use crate::util::labels::LABELED;
 use crate::util::text::sanitize_str;
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime, UnixTime};
 
 /// The latest accepted time, about 285 years. Arithmetic on times up to this cannot overflow.
 const TIME_MAX_US: u64 = 1 << 53;
@@ -31,8 +32,8 @@ const SLOWDOWN: u64 = 20;
 /// The minimum interval between two recorded views.
 const VIEW_INTERVAL_US: u64 = 2_000;
 
-/// How long a message is shown after it was sent, in microseconds.
-const MESSAGE_RETENTION_US: u64 = 500_000;
+/// How long a message is shown after it was sent.
+const MESSAGE_RETENTION: ClusterDuration = ClusterDuration::from_millis(500);
 
 /// Returns a key that matches a message's `send` line with its `recv` line.
 fn key(message: &ReadMessage, from: NodeId, to: NodeId) -> String {
@@ -213,7 +214,7 @@ impl Cluster {
 
     fn emit(&mut self, kind: ClusterEventKind) {
         self.number += 1;
-        let event = ClusterEvent { number: self.number, at_us: self.now_us, kind };
+        let event = ClusterEvent { number: self.number, at: ClusterTime::from_micros(self.now_us), kind };
         self.recorder.record(self.at_ms(), Record::Event(event));
         self.changed = true;
     }
@@ -227,15 +228,16 @@ impl Cluster {
         self.changed = false;
         self.viewed_us = Some(self.now_us);
         let now_us = self.now_us;
+        let now = ClusterTime::from_micros(now_us);
         let leaders = &self.leaders;
         let members = Configuration::new(self.nodes.values().filter(|node| !node.is_removed).map(|node| node.id));
         let nodes = self.nodes.values_mut().filter(|node| !node.is_removed).map(|node| {
-            node.sent.retain(|message| message.sent_us + MESSAGE_RETENTION_US >= now_us);
+            node.sent.retain(|message| message.sent_at + MESSAGE_RETENTION >= now);
             node.report.leader = node.report.term.and_then(|term| leaders.get(&term).copied());
             NodeView {
                 label: node.label.clone(),
                 sent: node.sent.clone(),
-                reported_us: now_us,
+                reported_at: now,
                 native: node.details(&members).map(Box::new),
                 ..NodeView::from_report(node.id, node.run_state.clone(), node.report.clone())
             }
@@ -245,10 +247,12 @@ impl Cluster {
         let view = ClusterView {
             version: self.number,
             name: self.name.clone(),
-            now_us,
-            real_us: now_us * self.slowdown,
+            now,
+            real_now: RealTime::from_micros(now_us * self.slowdown),
             pace: Pace { cluster: 1, real: self.slowdown as u32 },
-            unix_us: self.wall_clock.map_or(0, |(at_us, unix_us)| (unix_us + now_us).saturating_sub(at_us)),
+            unix_time: self.wall_clock.map_or(UnixTime::ZERO, |(at_us, unix_us)| {
+                UnixTime::from_micros((unix_us + now_us).saturating_sub(at_us))
+            }),
             engine: Arc::clone(&self.engine),
             members,
             nodes,
@@ -274,7 +278,10 @@ impl Cluster {
                 node.report.role.take_if(|role| *role == Role::Leader);
                 self.leaders.retain(|_, leader| *leader != id);
                 let cause = sanitize_str(line.why.as_deref().unwrap_or_default());
-                self.emit(ClusterEventKind::LeaderGone { at_least_us: stated.at_least_us, cause });
+                self.emit(ClusterEventKind::LeaderGone {
+                    at_least: stated.at_least_us.map(ClusterDuration::from_micros),
+                    cause,
+                });
             }
             ("send", Some(message)) => self.send(number, line, message),
             _ => {}
@@ -304,7 +311,14 @@ impl Cluster {
         };
         let index = message.entries.last().map(|(index, _)| *index).or(message.r#match).map(Index);
         let to = self.nodes.get(&to).map_or(to, |node| node.id);
-        let sent = SentMessage { to, kind, is_success, index, sent_us: line.at_us, due_us };
+        let sent = SentMessage {
+            to,
+            kind,
+            is_success,
+            index,
+            sent_at: ClusterTime::from_micros(line.at_us),
+            due_at: due_us.map(ClusterTime::from_micros),
+        };
         if let Some(node) = self.nodes.get_mut(&from) {
             node.sent.push(sent);
         }
@@ -325,7 +339,7 @@ fn peer(line: &ReadLine) -> Option<NodeId> {
 }
 
 fn no_data(since_us: u64) -> RunState {
-    RunState::Unreachable { since_us, reason: RunState::NOT_RECORDED.to_owned() }
+    RunState::Unreachable { since: RealTime::from_micros(since_us), reason: RunState::NOT_RECORDED.to_owned() }
 }
 
 impl TracedNode {
@@ -412,7 +426,10 @@ impl TracedNode {
                 return Some(TraceEvent::Note("was removed".to_owned()));
             }
             "unreachable" => {
-                self.run_state = RunState::Unreachable { since_us: real_us, reason: "its peers lost it".to_owned() };
+                self.run_state = RunState::Unreachable {
+                    since: RealTime::from_micros(real_us),
+                    reason: "its peers lost it".to_owned(),
+                };
                 self.report = NodeReport::default();
                 self.log = None;
                 return Some(TraceEvent::Ended(self.run_state.clone()));
@@ -453,7 +470,7 @@ impl TracedNode {
                 self.run_state = match &line.why {
                     _ if ev == "stop" => RunState::Stopped,
                     Some(reason) => RunState::Halted { reason: reason.clone() },
-                    None => RunState::Crashed { at_us: real_us },
+                    None => RunState::Crashed { at: RealTime::from_micros(real_us) },
                 };
                 return Some(TraceEvent::Ended(self.run_state.clone()));
             }

@@ -9,24 +9,24 @@ use tokio::time::Instant;
 
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::BoxFuture;
-use crate::util::time::{ClusterDuration, ClusterTime};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
 /// The clocks of a session.
 pub(crate) trait SessionClock: Send + Sync + 'static {
     /// Returns the current real time.
     fn now(&self) -> Instant;
 
-    /// Returns the wall-clock time, in microseconds since the Unix epoch.
-    fn unix_us(&self) -> u64;
+    /// Returns the wall-clock time.
+    fn unix_time(&self) -> UnixTime;
 
     /// Sleeps until real time reaches `at`.
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()>;
 
-    /// Returns the cluster time in microseconds, and whether the cluster clock is stopped.
-    fn cluster_now(&self) -> (u64, bool);
+    /// Returns the cluster time, and whether the cluster clock is stopped.
+    fn cluster_now(&self) -> (ClusterTime, bool);
 
-    /// Sleeps until the cluster clock is running and has reached `at_us`.
-    fn cluster_sleep_until(&self, at_us: u64) -> BoxFuture<'static, ()>;
+    /// Sleeps until the cluster clock is running and has reached `at`.
+    fn cluster_sleep_until(&self, at: ClusterTime) -> BoxFuture<'static, ()>;
 
     /// Converts a duration from cluster time to real time at the current pace.
     fn to_real(&self, duration: ClusterDuration) -> Duration;
@@ -38,22 +38,22 @@ impl SessionClock for ClusterClock {
         Instant::now()
     }
 
-    fn unix_us(&self) -> u64 {
-        SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64
+    fn unix_time(&self) -> UnixTime {
+        UnixTime::ZERO + SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
     }
 
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep_until(at))
     }
 
-    fn cluster_now(&self) -> (u64, bool) {
+    fn cluster_now(&self) -> (ClusterTime, bool) {
         let (now, is_stopped) = self.read();
-        (now.as_micros(), is_stopped)
+        (now, is_stopped)
     }
 
-    fn cluster_sleep_until(&self, at_us: u64) -> BoxFuture<'static, ()> {
+    fn cluster_sleep_until(&self, at: ClusterTime) -> BoxFuture<'static, ()> {
         let clock = self.clone();
-        Box::pin(async move { Self::sleep_until(&clock, ClusterTime::from_micros(at_us)).await })
+        Box::pin(async move { Self::sleep_until(&clock, at).await })
     }
 
     fn to_real(&self, duration: ClusterDuration) -> Duration {

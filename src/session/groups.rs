@@ -9,8 +9,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::insight::group_list::GroupAssessor;
 pub use crate::insight::group_list::{ReachedLimit, SurveyResult, Unreplicated};
+use crate::model::Pace;
 use crate::model::{ClusterView, Limits};
 use crate::transport::net::BoxFuture;
+use crate::util::time::ClusterTime;
 
 const SURVEY_INTERVAL: Duration = Duration::from_secs(10);
 /// The pause before another look at a finding that is in doubt.
@@ -49,25 +51,25 @@ impl<'a> Surveyor<'a> {
         Self { source, assessor: GroupAssessor::new(limits), started: Instant::now(), reading_time: Duration::ZERO }
     }
 
-    fn now_us(&self) -> u64 {
-        self.started.elapsed().as_micros() as u64
+    fn now(&self) -> ClusterTime {
+        ClusterTime::ZERO + Pace::REAL.to_cluster(self.started.elapsed())
     }
 
     /// Reads all groups, and reads them again until what it first saw is confirmed or gone.
     async fn list(&mut self) -> SurveyResult {
-        let first_us = self.now_us();
-        let mut look_us = first_us;
+        let first = self.now();
+        let mut look = first;
         loop {
             let began = Instant::now();
-            self.assessor.begin(look_us, self.source.unreplicated());
+            self.assessor.begin(look, self.source.unreplicated());
             self.source.survey(&mut |view| self.assessor.add(view)).await?;
             self.reading_time = began.elapsed();
-            if self.assessor.oldest_doubt_us().is_none_or(|us| us > first_us) {
+            if self.assessor.oldest_doubt().is_none_or(|since| since > first) {
                 self.assessor.add_limits(self.source.reached_limits());
                 return Ok(Arc::new(self.assessor.finish()));
             }
             sleep(DOUBT_INTERVAL.max(self.reading_time)).await;
-            look_us = self.now_us();
+            look = self.now();
         }
     }
 }

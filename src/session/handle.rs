@@ -22,11 +22,11 @@ use crate::model::{
 };
 use crate::raft::{Index, NodeId};
 
-/// How long [`Session::arm`] unlocks changes to a cluster, in microseconds of real time.
-const ARM_DURATION_US: u64 = 15 * 60 * 1_000_000;
+/// How long [`Session::arm`] unlocks changes to a cluster.
+const ARM_DURATION: Duration = Duration::from_secs(900);
 
-/// How long a new session waits for a node before treating it as unreachable, in microseconds.
-const CONNECT_GRACE_US: u64 = 1_000_000;
+/// How long a new session waits for a node before treating it as unreachable.
+const CONNECT_GRACE: Duration = Duration::from_secs(1);
 
 /// How much longer to wait after a write or read times out. This lets the hub report whether the
 /// request was ever sent.
@@ -137,7 +137,7 @@ impl Session {
     /// Injects a fault into an attached cluster, where it expires after `ttl`.
     pub(crate) async fn request_fault(&self, operation: Operation, ttl: Duration, timeout: Duration) -> Reply {
         self.router.start();
-        let operation = crate::model::impact::undoable(operation, ttl.as_micros() as u64);
+        let operation = crate::model::impact::undoable(operation, ttl);
         let reply = self.router.request(operation, Some(timeout), Some(ttl));
         time::timeout(timeout, reply).await.unwrap_or(Err(NoReply::OutcomeUnknown))
     }
@@ -241,7 +241,7 @@ impl Session {
         if view.session.mode.allows(access) || matches!(view.session.mode, SessionMode::Owner) {
             return Ok(());
         }
-        let operation = Operation::Arm { access, duration_us: ARM_DURATION_US, reason: reason.to_owned() };
+        let operation = Operation::Arm { access, duration: ARM_DURATION, reason: reason.to_owned() };
         match self.request(operation, Some(timeout)).await {
             Ok(Answer::Done(_)) => Ok(()),
             Ok(Answer::Refused { code, message }) => Err(Refused::new(code, message)),
@@ -290,17 +290,17 @@ impl Session {
 /// progress.
 fn warm_up(view: &ClusterView) -> Duration {
     let cold = view.nodes.iter().filter(|node| node.is_warming_up());
-    let election_timeout_us = cold.filter_map(|node| node.vitals.election_timeout_us).max().unwrap_or(0);
-    Duration::from_micros(crate::model::timing::WARM_UP_LIMIT.of(election_timeout_us))
+    let election_timeout = cold.filter_map(|node| node.vitals.election_timeout).max().unwrap_or_default();
+    view.pace.to_real(crate::model::timing::WARM_UP_LIMIT.of(election_timeout))
 }
 
 /// Returns whether every node has reported or is known to be unreachable.
 pub(crate) fn is_settled(view: &ClusterView) -> bool {
     let known = |node: &NodeView| match &node.run_state {
         // A node also appears unreachable while the first connection is still being made.
-        RunState::Unreachable { .. } => view.real_us >= CONNECT_GRACE_US,
+        RunState::Unreachable { .. } => view.real_now.since_start() >= CONNECT_GRACE,
         _ if node.is_warming_up() => false,
-        state => *state != RunState::Starting && node.connection.as_ref().is_none_or(|reach| reach.age_us.is_some()),
+        state => *state != RunState::Starting && node.connection.as_ref().is_none_or(|reach| reach.age.is_some()),
     };
     !view.nodes.is_empty() && view.nodes.iter().all(known)
 }
@@ -327,7 +327,7 @@ pub(crate) fn has_started(view: &ClusterView) -> bool {
 pub(crate) fn is_reached(view: &ClusterView) -> bool {
     let has_responded = |node: &NodeView| match &node.run_state {
         RunState::Unreachable { .. } => false,
-        _ => node.connection.as_ref().is_none_or(|reach| reach.age_us.is_some()),
+        _ => node.connection.as_ref().is_none_or(|reach| reach.age.is_some()),
     };
     view.nodes.iter().any(has_responded)
 }

@@ -23,6 +23,7 @@ use crate::model::{
 };
 use crate::raft::{Epoch, NodeId, Role, Term};
 use crate::transport::net::BoxFuture;
+use crate::util::time::ClusterTime;
 
 /// The error message for an attempt to change a read-only cluster.
 pub(crate) const READ_ONLY: &str =
@@ -60,8 +61,8 @@ pub struct MemberState {
     /// The member's Raft state, or `None` while the member is starting.
     pub report: Option<NodeReport>,
     pub native: Option<NativeReport>,
-    /// The member's cluster time, in microseconds.
-    pub now_us: u64,
+    /// The time on the member's own clock.
+    pub now: ClusterTime,
     /// The injected faults that are active on the member.
     pub faults: Vec<FaultView>,
     pub links: Vec<LinkState>,
@@ -130,7 +131,7 @@ pub struct MemberSnapshot {
     pub current_at: Option<Instant>,
     /// False for a node in this process.
     pub is_remote: bool,
-    pub round_trip_us: Option<u64>,
+    pub round_trip: Option<Duration>,
     /// The total number of bytes exchanged with the member.
     pub bytes: u64,
 }

@@ -193,7 +193,7 @@ mod tests {
     fn event(number: u64) -> Observation {
         Observation::Event(Arc::new(ClusterEvent {
             number,
-            at_us: 0,
+            at: crate::util::time::ClusterTime::ZERO,
             kind: ClusterEventKind::Clock { message: String::new() },
         }))
     }

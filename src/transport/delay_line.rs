@@ -133,7 +133,7 @@ impl<R: Receivers> Traffic<R> {
     }
 
     fn record_sent(&mut self, envelope: &Envelope, now: ClusterTime, due: Option<ClusterTime>) {
-        let sent = SentMessage::new(envelope, now.as_micros(), due.map(ClusterTime::as_micros));
+        let sent = SentMessage::new(envelope, now, due);
         self.link(envelope).newest[sent.kind as usize] = Some(sent);
     }
 
@@ -244,11 +244,11 @@ impl<R: Receivers> Traffic<R> {
         self.links.iter().map(move |((from, to), link)| (*from, *to, total(link)))
     }
 
-    /// Returns the newest message of each kind that `node` has sent on each link since `since_us`.
-    pub(super) fn sent_by(&self, node: NodeId, since_us: u64) -> impl Iterator<Item = SentMessage> + '_ {
+    /// Returns the newest message of each kind that `node` has sent on each link since `since`.
+    pub(super) fn sent_by(&self, node: NodeId, since: ClusterTime) -> impl Iterator<Item = SentMessage> + '_ {
         let links = self.links.range((node, NodeId(0))..=(node, NodeId(u64::MAX)));
         let newest = links.flat_map(|(_, link)| link.newest.iter().flatten().copied());
-        newest.filter(move |sent| sent.sent_us >= since_us)
+        newest.filter(move |sent| sent.sent_at >= since)
     }
 
     /// Returns and resets the counts of messages dropped by fault rules, by sender, receiver and

@@ -15,7 +15,7 @@ pub(crate) use super::delay_line::Counts;
 use super::delay_line::{DelayLine, ProbeOnLink, Receivers, Undelivered};
 use super::faults::{Faults, Rules};
 use super::probes::{ClockReading, LinkMeasurements, Prober, probes_due};
-use crate::model::sent::{SENT_RETENTION_US, SentMessage};
+use crate::model::sent::{SENT_RETENTION, SentMessage};
 use crate::raft::{Conditions, Envelope, MessageKind, NodeId};
 
 /// The default capacity of a node's inbox and of each link, in messages.
@@ -193,8 +193,8 @@ impl Mesh {
 
     /// Returns the newest message of each kind that a node has recently sent on each link.
     pub(crate) fn sent(&self, node: NodeId) -> Vec<SentMessage> {
-        let since_us = self.shared.clock.now().as_micros().saturating_sub(SENT_RETENTION_US);
-        self.shared.delay_line.lock().sent_by(node, since_us).collect()
+        let since = self.shared.clock.now().saturating_sub(SENT_RETENTION);
+        self.shared.delay_line.lock().sent_by(node, since).collect()
     }
 
     /// Returns and resets the counts of messages dropped by fault rules, by sender, receiver and

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::faults::Rules;
 pub use crate::model::{ClockOffset, LinkMeasurements, ProbeCounts, ProbeLoss};
 use crate::raft::NodeId;
-use crate::util::time::ClusterDuration;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// Cluster time between two probes to a peer, in microseconds.
 pub(crate) const PROBE_INTERVAL_US: u64 = 1_000_000;
@@ -310,11 +310,11 @@ impl Prober {
     pub(super) fn measurements(&self, peer: NodeId, now_us: u64) -> Option<LinkMeasurements> {
         (self.last_sent > 0).then(|| LinkMeasurements {
             peer,
-            due_since_us: self.due_since_us,
-            last_received_us: self.arrivals.map(|arrivals| arrivals.newest_at_us),
+            due_since: ClusterTime::from_micros(self.due_since_us),
+            last_received: self.arrivals.map(|arrivals| ClusterTime::from_micros(arrivals.newest_at_us)),
             lost_from: self.arrivals.map(|arrivals| arrivals.lost(now_us)).unwrap_or_default(),
             lost_to: self.lost_to,
-            round_trip_us: self.round_trip_us,
+            round_trip: self.round_trip_us.map(ClusterDuration::from_micros),
             clock: self.clock.map(|(clock, _)| clock),
             counts: self.counts,
         })
@@ -377,8 +377,8 @@ mod tests {
         let mut pair = Pair::default();
         pair.run(10, |_| true, |_| true);
         let (one, other) = pair.measure();
-        assert_eq!(one.round_trip_us, Some(DELAYS_US.0 + DELAYS_US.1));
-        assert_eq!(other.round_trip_us, Some(DELAYS_US.0 + DELAYS_US.1));
+        assert_eq!(one.round_trip, Some(DELAYS_US.0 + DELAYS_US.1).map(ClusterDuration::from_micros));
+        assert_eq!(other.round_trip, Some(DELAYS_US.0 + DELAYS_US.1).map(ClusterDuration::from_micros));
         let ours = one.clock.unwrap();
         let theirs = other.clock.unwrap();
         assert!((ours.ahead_us - 5_000_000).unsigned_abs() <= ours.error_us, "{ours:?}");
@@ -444,28 +444,28 @@ mod tests {
         pair.run(5, |_| true, |_| true);
         pair.run(40, |_| false, |_| true);
         let (one, other) = pair.measure();
-        assert!(one.last_received_us > Some(44 * SECOND), "{one:?}");
+        assert!(one.last_received > Some(ClusterTime::from_micros(44 * SECOND)), "{one:?}");
         assert_eq!(one.lost_to, ProbeLoss { lost: 32, total: 32 });
-        assert_eq!(other.last_received_us, Some(5 * SECOND + DELAYS_US.0));
+        assert_eq!(other.last_received, Some(5 * SECOND + DELAYS_US.0).map(ClusterTime::from_micros));
         assert_eq!(other.lost_from, ProbeLoss { lost: 32, total: 32 });
         // Restart the peer. It acknowledges no probes, so the first node counts all of its probes
         // as lost.
         pair.other = Prober::default();
         pair.run(3, |_| false, |_| true);
         let (one, other) = pair.measure();
-        assert_eq!((one.lost_to.lost, other.last_received_us), (32, None));
+        assert_eq!((one.lost_to.lost, other.last_received), (32, None));
     }
 
     #[test]
     fn peer_silence_is_measured_afresh_after_local_process_pause() {
         let mut pair = Pair::default();
         pair.run(5, |_| true, |_| true);
-        assert_eq!(pair.measure().0.due_since_us, SECOND);
+        assert_eq!(pair.measure().0.due_since, ClusterTime::from_micros(SECOND));
         // The node is paused for a minute.
         pair.now_us += 60 * SECOND;
         pair.run(1, |_| false, |_| false);
-        assert_eq!(pair.measure().0.due_since_us, 66 * SECOND);
+        assert_eq!(pair.measure().0.due_since, ClusterTime::from_micros(66 * SECOND));
         pair.one.next_probe(reading(67 * SECOND, 0), true);
-        assert_eq!(pair.measure().0.due_since_us, 67 * SECOND);
+        assert_eq!(pair.measure().0.due_since, ClusterTime::from_micros(67 * SECOND));
     }
 }

@@ -333,7 +333,7 @@ impl Requirement {
     const fn operation(self) -> Option<Operation> {
         Some(match self {
             Self::Nothing | Self::Read => return None,
-            Self::Write => Operation::Load { per_second: 1, duration_us: None },
+            Self::Write => Operation::Load { per_second: 1, duration: None },
             Self::Crash => Operation::Crash(Target::All),
             Self::Restart => Operation::Restart(Target::All),
             Self::Pause => Operation::Pause(Target::All),

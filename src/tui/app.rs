@@ -418,9 +418,9 @@ impl App {
                 return Ok(());
             }
             UiEvent::View(view) if !self.branches.accept(&view.branch) => return Ok(()),
-            UiEvent::Observed(Observation::Branch { name, at_us }) => {
+            UiEvent::Observed(Observation::Branch { name, at }) => {
                 self.leave_replay();
-                self.branches.switch_to(name.clone(), *at_us, &mut self.state, &mut self.recorder);
+                self.branches.switch_to(name.clone(), *at, &mut self.state, &mut self.recorder);
                 // If the branch's first view arrived before this notification, it was ignored. A
                 // stopped cluster sends no further views, so read the current view again.
                 self.session.view.mark_changed();
@@ -536,9 +536,9 @@ impl App {
             }
             Effect::Replay(seek) => self.seek(seek),
             Effect::BranchFromReplay => {
-                let at_us = self.shown().view.now_us;
+                let at = self.shown().view.now;
                 self.leave_replay();
-                return Ok(update::rewind(&mut self.state, at_us));
+                return Ok(update::rewind(&mut self.state, at));
             }
             Effect::StopAll => {
                 self.leave_replay();

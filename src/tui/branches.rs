@@ -10,6 +10,7 @@ use super::flights::Flights;
 use super::panels::comparison::BranchComparison;
 use super::state::State;
 use crate::recording::SessionRecorder;
+use crate::util::time::ClusterTime;
 
 /// The saved history of an inactive branch.
 #[derive(Clone, Debug)]
@@ -43,14 +44,20 @@ impl Branches {
         Some(BranchComparison::of([self.current.clone(), other], [&state.events, theirs]))
     }
 
-    /// Switches to `branch` at cluster time `at_us`, saving the history of the current branch.
-    pub(crate) fn switch_to(&mut self, branch: String, at_us: u64, state: &mut State, recorder: &mut SessionRecorder) {
+    /// Switches to `branch` at cluster time `at`, saving the history of the current branch.
+    pub(crate) fn switch_to(
+        &mut self,
+        branch: String,
+        at: ClusterTime,
+        state: &mut State,
+        recorder: &mut SessionRecorder,
+    ) {
         let saved = BranchHistory {
             events: state.events.clone(),
             entries: state.entry_history.clone(),
             recorder: recorder.clone(),
         };
-        let new = self.inactive.remove(&branch).unwrap_or_else(|| saved.clone().until(at_us));
+        let new = self.inactive.remove(&branch).unwrap_or_else(|| saved.clone().until(at));
         self.inactive.insert(std::mem::replace(&mut self.current, branch), saved);
         state.events = new.events;
         state.entry_history = new.entries;
@@ -58,17 +65,17 @@ impl Branches {
         state.panels.diagram.set_flights(Flights::default());
         // The reply to `rewind` takes its timestamp from the view, and can arrive before the new
         // branch's first view. So update the time here.
-        std::sync::Arc::make_mut(&mut state.view).now_us = at_us;
+        std::sync::Arc::make_mut(&mut state.view).now = at;
         state.display.invalidate();
     }
 }
 
 impl BranchHistory {
-    fn until(mut self, at_us: u64) -> Self {
-        self.events.lines.retain(|line| event_time_us(line) <= at_us.cast_signed());
+    fn until(mut self, at: ClusterTime) -> Self {
+        self.events.lines.retain(|line| event_time_us(line) <= at.as_signed_micros());
         self.events.cursor = None;
-        self.entries = self.entries.until(at_us);
-        self.recorder.truncate_after(at_us);
+        self.entries = self.entries.until(at);
+        self.recorder.truncate_after(at);
         self
     }
 }

@@ -5,12 +5,13 @@
 use crate::insight::{self, Verdict};
 use crate::model::{ClusterView, NodeView};
 use crate::recording::{Record, SessionRecorder};
+use crate::util::time::ClusterDuration;
 
 /// The write rate above which nobody follows single writes.
 const BUSY_PER_SECOND: f32 = 10.0;
 
 /// The cluster time between the recorded or drawn views of a cluster under steady load.
-pub(crate) const STEADY_INTERVAL_US: u64 = 250_000;
+pub(crate) const STEADY_INTERVAL: ClusterDuration = ClusterDuration::from_millis(250);
 
 /// Returns whether two views differ only in timers, ages and message counts.
 pub(crate) fn is_unchanged(old: &ClusterView, new: &ClusterView) -> bool {
@@ -38,7 +39,7 @@ fn differs_only_in_writes(old: &ClusterView, new: &ClusterView) -> bool {
 /// Returns whether a recording needs `new`, which directly follows `old`. One view per second is
 /// enough for a healthy, idle cluster.
 pub(crate) fn is_worth_recording(old: &ClusterView, new: &ClusterView) -> bool {
-    let is_same_second = old.now_us / 1_000_000 == new.now_us / 1_000_000;
+    let is_same_second = old.now.as_secs() == new.now.as_secs();
     new.stopped || !(is_same_second && is_unchanged(old, new) && insight::is_idle(old) && insight::is_idle(new))
 }
 
@@ -59,7 +60,7 @@ pub(crate) fn record_view(recorder: &mut SessionRecorder, at_ms: u64, old: &Clus
     if !is_worth_recording(old, new) {
         recorder.record_idle(at_ms, new);
     } else if is_steady(old, new) {
-        recorder.record_steady(at_ms, new, STEADY_INTERVAL_US);
+        recorder.record_steady(at_ms, new, STEADY_INTERVAL);
     } else {
         recorder.record(at_ms, Record::View(Box::new(new.clone())));
     }

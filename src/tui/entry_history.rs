@@ -5,6 +5,7 @@ use std::ops::RangeInclusive;
 
 use crate::model::{ClusterView, LogEntry};
 use crate::raft::{Digest, Index, NodeId, Term};
+use crate::util::time::ClusterTime;
 
 /// The maximum number of entries whose command or timestamps are kept.
 const MAX_ENTRIES: usize = 2_000;
@@ -12,13 +13,13 @@ const MAX_ENTRIES: usize = 2_000;
 /// The most uncommitted entries that are remembered.
 const UNCOMMITTED_MAX: usize = 256;
 
-/// Log indexes in ascending order, each with the cluster time in microseconds at which it was
+/// Log indexes in ascending order, each with the cluster time at which it was
 /// reached.
-type IndexTimes = VecDeque<(Index, u64)>;
+type IndexTimes = VecDeque<(Index, ClusterTime)>;
 
-fn record_index(log: &mut IndexTimes, index: Index, at_us: u64) {
+fn record_index(log: &mut IndexTimes, index: Index, at: ClusterTime) {
     if log.back().is_none_or(|(last, _)| *last < index) {
-        log.push_back((index, at_us));
+        log.push_back((index, at));
         if log.len() > MAX_ENTRIES {
             log.pop_front();
         }
@@ -26,10 +27,10 @@ fn record_index(log: &mut IndexTimes, index: Index, at_us: u64) {
 }
 
 /// Returns when the log reached `index`, or `None` if the console did not observe that moment.
-fn reached_us(log: &IndexTimes, index: Index) -> Option<u64> {
+fn reached_at(log: &IndexTimes, index: Index) -> Option<ClusterTime> {
     let place = log.partition_point(|(reached, _)| *reached < index);
-    let (reached, at_us) = log.get(place)?;
-    (place > 0 || *reached == index).then_some(*at_us)
+    let (reached, at) = log.get(place)?;
+    (place > 0 || *reached == index).then_some(*at)
 }
 
 /// The timestamps and commands of the most recent log entries that this console observed.
@@ -38,7 +39,7 @@ pub struct EntryHistory {
     /// When the leader's commit index advanced.
     commits: IndexTimes,
     /// Sanitized client commands, each with the time at which it was first applied.
-    commands: VecDeque<(Index, u64, String)>,
+    commands: VecDeque<(Index, ClusterTime, String)>,
     /// The leader's term. When the term changes, data about uncommitted entries is discarded.
     term: Option<Term>,
     /// When the leader's last log index advanced.
@@ -55,13 +56,13 @@ pub struct EntryHistory {
 
 impl EntryHistory {
     /// Records that the leader has committed up to `index`.
-    pub(crate) fn committed(&mut self, index: Index, at_us: u64) {
-        record_index(&mut self.commits, index, at_us);
+    pub(crate) fn committed(&mut self, index: Index, at: ClusterTime) {
+        record_index(&mut self.commits, index, at);
     }
 
     /// Records that a client's command was applied.
-    pub(crate) fn applied(&mut self, index: Index, at_us: u64, command: String) {
-        self.commands.push_back((index, at_us, command));
+    pub(crate) fn applied(&mut self, index: Index, at: ClusterTime, command: String) {
+        self.commands.push_back((index, at, command));
         if self.commands.len() > MAX_ENTRIES {
             self.commands.pop_front();
         }
@@ -113,12 +114,12 @@ impl EntryHistory {
             }
             self.chains.retain(|(index, _)| *index <= status.commit);
         }
-        let at_us = leader.reported_us;
-        record_index(&mut self.proposed, status.last.index, at_us);
-        record_index(self.on_disk.entry(leader.id).or_default(), status.durable, at_us);
+        let at = leader.reported_at;
+        record_index(&mut self.proposed, status.last.index, at);
+        record_index(self.on_disk.entry(leader.id).or_default(), status.durable, at);
         for follower in leader.followers.iter().flatten() {
             let Some(has) = follower.match_index else { continue };
-            record_index(self.on_disk.entry(follower.id).or_default(), has, at_us);
+            record_index(self.on_disk.entry(follower.id).or_default(), has, at);
         }
         let known = self.chains.back().map_or(Index::ZERO, |(index, _)| *index);
         let mut new: Vec<_> = own.facts.hashes.iter().map(|(position, chain)| (position.index, *chain)).collect();
@@ -129,15 +130,14 @@ impl EntryHistory {
         self.chains.drain(..too_many);
     }
 
-    /// Returns the history as it was known at `now_us`.
-    pub(crate) fn until(&self, now_us: u64) -> Self {
-        let until =
-            |log: &IndexTimes| log.iter().take_while(|(_, at_us)| *at_us <= now_us).copied().collect::<IndexTimes>();
+    /// Returns the history as it was known at `now`.
+    pub(crate) fn until(&self, now: ClusterTime) -> Self {
+        let until = |log: &IndexTimes| log.iter().take_while(|(_, at)| *at <= now).copied().collect::<IndexTimes>();
         let proposed = until(&self.proposed);
         let last = proposed.back().map_or(Index::ZERO, |(index, _)| *index);
         Self {
             commits: until(&self.commits),
-            commands: self.commands.iter().take_while(|(_, at_us, _)| *at_us <= now_us).cloned().collect(),
+            commands: self.commands.iter().take_while(|(_, at, _)| *at <= now).cloned().collect(),
             term: self.term,
             uncommitted: VecDeque::new(),
             on_disk: self.on_disk.iter().map(|(node, log)| (*node, until(log))).collect(),
@@ -147,21 +147,21 @@ impl EntryHistory {
     }
 
     /// Returns when an entry was committed, if known.
-    pub(crate) fn committed_us(&self, index: Index) -> Option<u64> {
-        reached_us(&self.commits, index)
+    pub(crate) fn committed_at(&self, index: Index) -> Option<ClusterTime> {
+        reached_at(&self.commits, index)
     }
 
     /// Returns when the leader appended an entry. This is an upper bound, because reports are
     /// periodic.
-    pub(crate) fn proposed_us(&self, index: Index) -> Option<u64> {
+    pub(crate) fn proposed_at(&self, index: Index) -> Option<ClusterTime> {
         // The entry cannot have been proposed after it was committed. The commit time is known
         // exactly, so cap the estimate at that time.
-        Some(reached_us(&self.proposed, index)?.min(self.committed_us(index).unwrap_or(u64::MAX)))
+        Some(reached_at(&self.proposed, index)?.min(self.committed_at(index).unwrap_or(ClusterTime::MAX)))
     }
 
     /// Returns an upper bound on when the leader learned that `node` had persisted the entry.
-    pub(crate) fn on_disk_us(&self, node: NodeId, index: Index) -> Option<u64> {
-        reached_us(self.on_disk.get(&node)?, index)
+    pub(crate) fn on_disk_at(&self, node: NodeId, index: Index) -> Option<ClusterTime> {
+        reached_at(self.on_disk.get(&node)?, index)
     }
 
     /// Returns the first known hash of the leader's log at or after `index`.
@@ -175,7 +175,7 @@ impl EntryHistory {
     }
 
     /// Returns an entry's client command and the time at which it was applied, if known.
-    pub(crate) fn command(&self, index: Index) -> Option<(&str, u64)> {
+    pub(crate) fn command(&self, index: Index) -> Option<(&str, ClusterTime)> {
         let found = self.commands.iter().rev().find(|(applied, ..)| *applied == index)?;
         Some((found.2.as_str(), found.1))
     }

@@ -7,6 +7,7 @@ use super::elements::Tone;
 use crate::model::JournalHistory;
 use crate::model::narrate::ElectionRetry;
 use crate::raft::{NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
 /// How many events are kept.
 pub(crate) const MAX_EVENTS: usize = 4000;
@@ -16,17 +17,16 @@ pub(crate) const MAX_EVENTS: usize = 4000;
 pub struct EventLine {
     /// The line's sequence number.
     pub serial: u64,
-    /// The cluster time in microseconds. If `is_from_journal` is set, the time counts backward from
-    /// the session's start.
-    pub at_us: u64,
-    /// The local wall-clock time in microseconds since the Unix epoch, if known.
-    pub unix_us: Option<u64>,
+    /// If `is_from_journal` is set, the time counts backward from the session's start.
+    pub at: ClusterTime,
+    /// The local wall-clock time, if known.
+    pub unix_time: Option<UnixTime>,
     /// Whether the event predates this session and was read from a node's journal.
     pub is_from_journal: bool,
     /// Whether the line is a command with its answer.
     pub is_command: bool,
     /// The time of the last event merged into this line.
-    pub last_us: u64,
+    pub last_at: ClusterTime,
     pub node: Option<NodeId>,
     pub text: String,
     /// A plain-language version of `text`, if the event is a milestone.
@@ -42,25 +42,31 @@ pub struct EventLine {
 
 impl EventLine {
     /// Creates a line for the answer to an operation. `text` must be sanitized.
-    pub(crate) fn answer(at_us: u64, unix_us: Option<u64>, text: String, tone: Tone, is_milestone: bool) -> Self {
+    pub(crate) fn answer(
+        at: ClusterTime,
+        unix_time: Option<UnixTime>,
+        text: String,
+        tone: Tone,
+        is_milestone: bool,
+    ) -> Self {
         let summary = text.strip_prefix("$ submit ").or_else(|| text.strip_prefix("$ ")).unwrap_or(&text);
         Self {
             milestone: is_milestone.then(|| format!("you: {summary}")),
             is_command: true,
-            ..Self::remark(at_us, unix_us, text, tone)
+            ..Self::remark(at, unix_time, text, tone)
         }
     }
 
     /// Creates a line in which the console itself remarks on something. `text` must be sanitized.
-    pub(crate) const fn remark(at_us: u64, unix_us: Option<u64>, text: String, tone: Tone) -> Self {
+    pub(crate) const fn remark(at: ClusterTime, unix_time: Option<UnixTime>, text: String, tone: Tone) -> Self {
         Self {
             milestone: None,
             is_command: false,
             serial: 0,
-            at_us,
-            unix_us,
+            at,
+            unix_time,
             is_from_journal: false,
-            last_us: at_us,
+            last_at: at,
             node: None,
             text,
             cause: None,
@@ -87,13 +93,13 @@ impl Routine {
     }
 }
 
-/// Commits or applies less than this many microseconds apart are merged, so that a load does not
+/// Commits or applies that are closer together than this are merged, so that a load does not
 /// bury other events.
-const MERGE_WINDOW_US: u64 = 300_000;
+const MERGE_WINDOW: ClusterDuration = ClusterDuration::from_millis(300);
 
-/// Failed election attempts less than this many microseconds apart are merged into one line. They
+/// Failed election attempts that are closer together than this are merged into one line. They
 /// repeat after each election timeout.
-const ELECTION_MERGE_WINDOW_US: u64 = 1_000_000;
+const ELECTION_MERGE_WINDOW: ClusterDuration = ClusterDuration::from_secs(1);
 
 /// How many recent lines to search for one into which a new event can be merged. This is enough for
 /// a few lines per node.
@@ -130,11 +136,9 @@ impl EventLog {
     /// event came in between.
     pub(crate) fn push(&mut self, line: EventLine) {
         if let Some(routine) = line.routine {
-            let within = if routine.is_normal_work() { MERGE_WINDOW_US } else { ELECTION_MERGE_WINDOW_US };
+            let within = if routine.is_normal_work() { MERGE_WINDOW } else { ELECTION_MERGE_WINDOW };
             let joins = |earlier: &&mut EventLine| {
-                earlier.routine == line.routine
-                    && earlier.node == line.node
-                    && line.at_us.saturating_sub(earlier.last_us) < within
+                earlier.routine == line.routine && earlier.node == line.node && line.at.since(earlier.last_at) < within
             };
             let passes = |earlier: &&mut EventLine| {
                 earlier.routine.is_some_and(|earlier| earlier.is_normal_work() || !routine.is_normal_work())
@@ -143,7 +147,7 @@ impl EventLog {
             let recent = self.lines.iter_mut().rev().take_while(passes).take(max);
             if let Some(earlier) = recent.into_iter().find(joins) {
                 earlier.count += 1;
-                earlier.last_us = line.at_us;
+                earlier.last_at = line.at;
                 // When commit or apply events are merged, the line shows the latest one. Any other
                 // merged line keeps the text and time of its first event, so that the lines stay in
                 // order.
@@ -205,5 +209,5 @@ impl EventLog {
 
 /// Returns an event's cluster time, which is negative for events before this session.
 pub(crate) fn event_time_us(line: &EventLine) -> i64 {
-    if line.is_from_journal { -line.at_us.cast_signed() } else { line.at_us.cast_signed() }
+    if line.is_from_journal { -line.at.as_signed_micros() } else { line.at.as_signed_micros() }
 }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use crate::model::{ClusterView, SentMessage};
 use crate::raft::{Index, MessageKind, NodeId};
+use crate::util::time::ClusterDuration;
 
 /// The minimum and maximum duration of a message's animation, in milliseconds of real time.
 const ANIMATION_MS: (u64, u64) = (400, 1_200);
@@ -45,7 +46,7 @@ impl Flight {
     }
 
     pub(crate) const fn is_lost(&self) -> bool {
-        self.message.due_us.is_none()
+        self.message.due_at.is_none()
     }
 }
 
@@ -66,10 +67,10 @@ impl Flights {
         }
         for (from, message) in sent(view) {
             let before = self.seen.insert((from, message.to, message.kind), message);
-            if before.is_some_and(|before| before.sent_us >= message.sent_us) {
+            if before.is_some_and(|before| before.sent_at >= message.sent_at) {
                 continue;
             }
-            let is_retry = before.is_some_and(|before| before.due_us.is_none() && message.due_us.is_none());
+            let is_retry = before.is_some_and(|before| before.due_at.is_none() && message.due_at.is_none());
             if !is_retry {
                 self.begin(view, from, message, before.map_or(message.index, |before| before.index));
             }
@@ -83,10 +84,10 @@ impl Flights {
     /// was at that time.
     pub(crate) fn at(view: &ClusterView) -> Self {
         let flight = |(from, message): (NodeId, SentMessage)| {
-            let due_us = message.due_us.filter(|due_us| *due_us >= view.now_us)?;
-            let age_ms = real_ms(view, view.now_us.checked_sub(message.sent_us)?);
+            let due_at = message.due_at.filter(|due_at| *due_at >= view.now)?;
+            let age_ms = real_ms(view, view.now.checked_since(message.sent_at)?);
             let confirmed = view.node(message.to)?.follower(from).and_then(|follower| follower.match_index);
-            let duration_ms = real_ms(view, due_us - message.sent_us);
+            let duration_ms = real_ms(view, due_at.since(message.sent_at));
             Some(Flight { from, message, is_heartbeat: is_quiet(&message, confirmed), age_ms, duration_ms })
         };
         let drawn = sent(view).filter(|_| view.pace.is_slow() || view.stopped).filter_map(flight).collect();
@@ -99,14 +100,14 @@ impl Flights {
         let is_stream = is_quiet || (view.load.is_some() && (is_reply || message.kind == MessageKind::AppendEntries));
         let is_sampled =
             |flight: &Flight| (flight.from, flight.message.to, flight.is_heartbeat) == (from, message.to, is_quiet);
-        if is_stream && (is_reply || message.due_us.is_none() || self.drawn.iter().any(is_sampled)) {
+        if is_stream && (is_reply || message.due_at.is_none() || self.drawn.iter().any(is_sampled)) {
             return;
         }
-        let duration_ms = match message.due_us {
+        let duration_ms = match message.due_at {
             None => LOST_MS,
             Some(_) if is_stream => SAMPLE_MS,
-            Some(due_us) => {
-                let travel_ms = real_ms(view, due_us.saturating_sub(message.sent_us));
+            Some(due_at) => {
+                let travel_ms = real_ms(view, due_at.since(message.sent_at));
                 (travel_ms + LINGER_MS).clamp(ANIMATION_MS.0, ANIMATION_MS.1)
             }
         };
@@ -148,9 +149,9 @@ fn is_quiet(message: &SentMessage, confirmed: Option<Index>) -> bool {
             && message.index <= confirmed)
 }
 
-/// Converts microseconds of cluster time to milliseconds of real time.
-fn real_ms(view: &ClusterView, us: u64) -> u64 {
-    us * u64::from(view.pace.real) / u64::from(view.pace.cluster.max(1)) / 1_000
+/// Converts cluster time to milliseconds of real time.
+fn real_ms(view: &ClusterView, span: ClusterDuration) -> u64 {
+    view.pace.to_real(span).as_millis() as u64
 }
 
 /// Describes a message for readers who do not know the protocol.

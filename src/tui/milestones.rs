@@ -34,7 +34,7 @@ pub(crate) fn describe(
         // clock event reports a simulation breakpoint, and is one.
         ClusterEventKind::Clock { message: what } => (!narrate::is_clock_setting(what)).then(|| message.to_owned()),
         ClusterEventKind::Faults { message: what } => Some(narrate::safe(what)),
-        ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.duration_us))),
+        ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.duration))),
         ClusterEventKind::Applied { .. } | ClusterEventKind::Dropped { .. } | ClusterEventKind::Forecast { .. } => None,
     }
 }

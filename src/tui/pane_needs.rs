@@ -1,14 +1,15 @@
 //! Decides how many rows the panes of an attached dashboard need, and when that may change.
 //!
 //! The needs follow the cluster, but a layout that follows them at once would jump while the user
-//! reads. So they change at most once in [`HOLD_US`], and only grow while something is wrong.
+//! reads. So they change at most once in [`HOLD_TIME`], and only grow while something is wrong.
 
 use super::layout::BOXED;
 use super::panels::{charts, groups, problem};
 use super::state::State;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The shortest time between two changes of the layout.
-const HOLD_US: u64 = 5_000_000;
+const HOLD_TIME: ClusterDuration = ClusterDuration::from_secs(5);
 
 /// What the panes have to say.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub(crate) struct Needs {
 pub struct HeldNeeds {
     /// `None` until the first view, and after the terminal has been resized.
     needs: Option<Needs>,
-    changed_us: Option<u64>,
+    changed_at: Option<ClusterTime>,
 }
 
 impl Needs {
@@ -59,9 +60,9 @@ pub(crate) fn current(state: &State) -> Needs {
 
 /// Follows the cluster's new state, unless the layout has changed recently.
 pub(crate) fn update(state: &mut State) {
-    let HeldNeeds { needs: held, changed_us } = state.panels.needs;
-    let now_us = state.view.now_us;
-    if changed_us.is_some_and(|changed_us| now_us.abs_diff(changed_us) < HOLD_US) {
+    let HeldNeeds { needs: held, changed_at } = state.panels.needs;
+    let now = state.view.now;
+    if changed_at.is_some_and(|changed_at| now.abs_diff(changed_at) < HOLD_TIME) {
         return;
     }
     let mut needs = Needs::of(state);
@@ -73,7 +74,7 @@ pub(crate) fn update(state: &mut State) {
         needs = needs.at_least(held);
     }
     if needs != held {
-        state.panels.needs = HeldNeeds { needs: Some(needs), changed_us: Some(now_us) };
+        state.panels.needs = HeldNeeds { needs: Some(needs), changed_at: Some(now) };
         state.display.invalidate();
     }
 }

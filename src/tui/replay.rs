@@ -25,6 +25,7 @@ use crate::model::{
 };
 use crate::raft::{Event, EventKind};
 use crate::recording::{Record, RecordedLayout, Recording, TimedRecord};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
 /// The index of normal speed in [`SPEEDS`].
 const NORMAL_SPEED: usize = 4;
@@ -33,7 +34,7 @@ const NORMAL_SPEED: usize = 4;
 const STARTUP_MS: u64 = 8_000;
 
 /// How long after an event its node's report may arrive, in cluster time.
-const REPORT_DELAY_US: u64 = 100_000;
+const REPORT_DELAY: ClusterDuration = ClusterDuration::from_millis(100);
 
 /// How many blocks on each side of a moment hold the events that decide which view it shows.
 const NEARBY_BLOCKS: usize = 2;
@@ -73,7 +74,7 @@ pub struct Replay {
     /// The times at which the cluster changed, in ascending order. Set only for recordings from a
     /// file.
     changes_ms: Vec<u64>,
-    view_times: Vec<(u64, u64)>,
+    view_times: Vec<(u64, UnixTime)>,
     /// The index of the block that is decoded in `records`.
     block: usize,
     records: Vec<TimedRecord>,
@@ -126,7 +127,7 @@ impl Replay {
             match &recorded.record {
                 Record::Layout(layout) => layouts.push((recorded.at_ms, *layout)),
                 Record::View(view) => {
-                    view_times.push((recorded.at_ms, view.unix_us));
+                    view_times.push((recorded.at_ms, view.unix_time));
                     elections.record_view(view, &mut state.events);
                 }
                 Record::Event(event) => elections.record_event(event, &mut state.events),
@@ -155,9 +156,9 @@ impl Replay {
         is_live: bool,
     ) -> Self {
         let (first_ms, last_ms) = recording.span_ms();
-        let last_us = recording.blocks.last().map_or(0, |block| block.last_us);
+        let last_at = recording.blocks.last().map_or(ClusterTime::ZERO, |block| block.last_at);
         let position =
-            Position { at_ms: last_ms, first_ms, last_ms, last_us, is_playing: false, speed: NORMAL_SPEED, is_live };
+            Position { at_ms: last_ms, first_ms, last_ms, last_at, is_playing: false, speed: NORMAL_SPEED, is_live };
         let mut replay = Self {
             recording,
             events,
@@ -218,8 +219,8 @@ impl Replay {
         &self.events
     }
 
-    /// Returns the position in milliseconds and the Unix time in microseconds of each view of a file.
-    pub(crate) fn view_times(&self) -> &[(u64, u64)] {
+    /// Returns the position in milliseconds and the Unix time of each view of a file.
+    pub(crate) fn view_times(&self) -> &[(u64, UnixTime)] {
         &self.view_times
     }
 
@@ -248,7 +249,7 @@ impl Replay {
                 }
                 self.seek_to_ms(at_ms.saturating_add_signed(ms).clamp(first_ms, last_ms));
             }
-            Seek::At(us) => self.seek_to_cluster_time(us),
+            Seek::At(at) => self.seek_to_cluster_time(at),
             Seek::First => self.seek_to_ms(first_ms),
             Seek::Last => self.seek_to_ms(last_ms),
             Seek::Play => {
@@ -275,24 +276,24 @@ impl Replay {
         self.position.is_playing
     }
 
-    /// Moves to the state after everything that is dated `at_us` or earlier.
-    fn seek_to_cluster_time(&mut self, at_us: u64) {
+    /// Moves to the state after everything that is dated `at` or earlier.
+    fn seek_to_cluster_time(&mut self, at: ClusterTime) {
         // Timestamps are displayed in whole milliseconds.
-        let until_us = (at_us - at_us % 1_000).saturating_add(999);
+        let until = ClusterTime::from_millis(at.as_millis()) + ClusterDuration::from_micros(999);
         let blocks = &self.recording.blocks;
-        self.open(blocks.partition_point(|block| block.last_us <= until_us).min(blocks.len().saturating_sub(1)));
-        let is_later = |timed: &TimedRecord| matches!(&timed.record, Record::View(view) if view.now_us > until_us);
+        self.open(blocks.partition_point(|block| block.last_at <= until).min(blocks.len().saturating_sub(1)));
+        let is_later = |timed: &TimedRecord| matches!(&timed.record, Record::View(view) if view.now > until);
         self.played = self.records.iter().position(is_later).unwrap_or(self.records.len());
         // The effect of an event first appears in the view that follows it.
-        let shown_us = self.view().now_us;
+        let shown = self.view().now;
         let is_missing = |line: &EventLine| {
-            let is_relevant = !line.is_from_journal && (line.milestone.is_some() || line.at_us >= at_us);
-            is_relevant && shown_us < line.at_us && line.at_us <= until_us
+            let is_relevant = !line.is_from_journal && (line.milestone.is_some() || line.at >= at);
+            is_relevant && shown < line.at && line.at <= until
         };
         // A node's return has a line only if its departure was replayed, so look at the records too.
         let changes_run_state = |timed: &TimedRecord| match &timed.record {
-            Record::Event(ClusterEvent { at_us, kind: ClusterEventKind::RunState { .. }, .. }) => {
-                shown_us < *at_us && *at_us <= until_us
+            Record::Event(ClusterEvent { at, kind: ClusterEventKind::RunState { .. }, .. }) => {
+                shown < *at && *at <= until
             }
             _ => false,
         };
@@ -301,14 +302,14 @@ impl Replay {
         }
         // A node's report can arrive later still.
         let node_events = self.records.iter().filter_map(|timed| match &timed.record {
-            Record::Event(ClusterEvent { at_us, kind: ClusterEventKind::Node { node, event }, .. }) => {
-                (at_us / 1_000 == until_us / 1_000).then(|| (*node, event.clone()))
+            Record::Event(ClusterEvent { at, kind: ClusterEventKind::Node { node, event }, .. }) => {
+                (at.as_millis() == until.as_millis()).then(|| (*node, event.clone()))
             }
             _ => None,
         });
         let node_events: Vec<_> = node_events.collect();
         let lags = |view: &ClusterView| {
-            view.now_us.saturating_sub(until_us) < REPORT_DELAY_US
+            view.now.since(until) < REPORT_DELAY
                 && node_events.iter().any(|(id, event)| view.node(*id).is_some_and(|node| predates(node, event)))
         };
         while lags(&self.view()) && self.play_next_view() {}
@@ -418,14 +419,14 @@ impl Replay {
         let after = || self.records.iter().find_map(|recorded| view_in(&recorded.record));
         let mut view = here.or_else(before).or_else(after).unwrap_or_default();
         view.history =
-            Arc::new(ClusterHistory { recorded: view.history.recorded.clone(), ..self.past.until(view.now_us) });
+            Arc::new(ClusterHistory { recorded: view.history.recorded.clone(), ..self.past.until(view.now) });
         Arc::new(view)
     }
 
     /// Loads the current moment into `state`, keeping the user's layout, colors and selection.
     pub(crate) fn show(&self, state: &mut State) {
         let view = self.view();
-        let is_played = |line: &&EventLine| event_time_us(line) <= view.now_us.cast_signed();
+        let is_played = |line: &&EventLine| event_time_us(line) <= view.now.as_signed_micros();
         let past = || self.events.lines.iter().filter(is_played);
         // As on the live dashboard, drop old routine events before old milestones.
         let dropped = past().count().saturating_sub(MAX_EVENTS);
@@ -440,7 +441,7 @@ impl Replay {
             journal: Arc::clone(&self.events.journal),
             keeps_all: false,
         };
-        state.entry_history = self.entry_history.until(view.now_us);
+        state.entry_history = self.entry_history.until(view.now);
         state.panels.diagram.set_flights(Flights::at(&view));
         state.panels.charts.trends = Arc::clone(&self.trends);
         state.clock.record_view();
@@ -471,7 +472,7 @@ fn is_change(old: &ClusterView, record: &Record) -> bool {
     let Record::View(new) = record else { return true };
     // If time advances while the clock is stopped, the user is single-stepping. Each step counts as
     // a change.
-    let is_step = new.stopped && new.now_us != old.now_us;
+    let is_step = new.stopped && new.now != old.now;
     is_step || !is_unchanged(old, new) || insight::verdict(old).kind() != insight::verdict(new).kind()
 }
 
@@ -497,9 +498,9 @@ fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record)
         | Record::Data(_)
         | Record::Rules(_)
         | Record::Sent { .. } => {}
-        Record::Answer { at_us, line, is_ok, is_milestone } => {
+        Record::Answer { at, line, is_ok, is_milestone } => {
             let tone = if is_ok { Tone::Info } else { Tone::Bad };
-            state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), line, tone, is_milestone));
+            state.events.push(EventLine::answer(at, state.view.unix_time_at(at), line, tone, is_milestone));
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::panels::clients::ClientCalls;
 use super::panels::dialog::RefusedKey;
 use crate::model::{Answer, ClusterView, Operation, OperationId, Request, RunState, Target, impact};
+use crate::util::time::ClusterTime;
 
 /// The maximum depth of the undo stack.
 const MAX_UNDO_STEPS: usize = 50;
@@ -51,7 +52,7 @@ impl Requests {
     pub(crate) fn begin(&mut self, operation: Operation, line: String, view: &ClusterView) -> Request {
         let id = self.next_id();
         self.last_id = id;
-        self.calls.begin(id, &operation, &line, view.now_us);
+        self.calls.begin(id, &operation, &line, view.now);
         self.last_line = Some(line.clone());
         let undo = if impact::is_fault(&operation) {
             impact::undo_only(&impact::resolve(view, operation.clone()))
@@ -63,10 +64,10 @@ impl Requests {
     }
 
     /// Records an answer, and returns the operation that was waiting for it.
-    pub(crate) fn finish(&mut self, id: OperationId, answer: &Answer, now_us: u64) -> Option<PendingOperation> {
+    pub(crate) fn finish(&mut self, id: OperationId, answer: &Answer, now: ClusterTime) -> Option<PendingOperation> {
         let index = self.pending.iter().position(|pending| pending.id == id)?;
         let mut finished = self.pending.remove(index);
-        self.calls.end(id, answer, now_us);
+        self.calls.end(id, answer, now);
         if answer.is_ok() && !finished.undo.is_empty() {
             self.undo.push(UndoStep { line: finished.line.clone(), operations: std::mem::take(&mut finished.undo) });
         }

@@ -1,5 +1,7 @@
 //! Positions in a recording, and the ways to move between them.
 
+use crate::util::time::ClusterTime;
+
 /// The playback speeds, as ratios of recorded time to real time.
 pub(crate) const SPEEDS: [(u64, u64); 8] = [(1, 20), (1, 10), (1, 5), (1, 2), (1, 1), (2, 1), (5, 1), (20, 1)];
 
@@ -12,8 +14,8 @@ pub enum Seek {
     },
     /// Moves by this many milliseconds, backward if negative.
     By(i64),
-    /// Moves to this cluster time, in microseconds.
-    At(u64),
+    /// Moves to this cluster time.
+    At(ClusterTime),
     First,
     /// Toggles between playing and paused.
     Play,
@@ -32,8 +34,8 @@ pub struct Position {
     pub at_ms: u64,
     pub first_ms: u64,
     pub last_ms: u64,
-    /// The cluster time at the end of the recording, in microseconds.
-    pub last_us: u64,
+    /// The cluster time at the end of the recording.
+    pub last_at: ClusterTime,
     pub is_playing: bool,
     /// An index into `SPEEDS`.
     pub speed: usize,

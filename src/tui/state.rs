@@ -3,6 +3,7 @@
 //! Pending requests are kept apart from the cluster view, so a request is never shown as a fact.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::action::BrowseAction;
 use super::attachment::Attachment;
@@ -27,10 +28,11 @@ use super::requests::Requests;
 use super::seek;
 use crate::model::grammar::Grammar;
 use crate::model::narrate::Returns;
-use crate::model::{Capabilities, ClusterView, NodeView, STALE_US};
+use crate::model::{Capabilities, ClusterView, NodeView, STALE_AGE};
 use crate::raft::NodeId;
 use crate::recording::RecordedLayout;
 use crate::session::groups::SurveyResult;
+use crate::util::time::RealTime;
 
 /// The panel that receives keyboard input.
 #[derive(Clone, Debug)]
@@ -138,22 +140,22 @@ impl State {
         self.panels.events.copy_preferences(&other.panels.events);
     }
 
-    /// Returns the session's real time in microseconds, extrapolated from the last view.
-    pub(crate) fn real_us(&self) -> u64 {
-        self.view.real_us + self.since_view_us()
+    /// Returns the session's real time, extrapolated from the last view.
+    pub(crate) fn real_now(&self) -> RealTime {
+        self.view.real_now + self.since_view()
     }
 
-    /// Returns the real time since the last view arrived, in microseconds.
-    fn since_view_us(&self) -> u64 {
+    /// Returns the real time since the last view arrived.
+    fn since_view(&self) -> Duration {
         if self.replay.is_some() {
-            return 0;
+            return Duration::ZERO;
         }
-        self.clock.now_ms().saturating_sub(self.clock.view_at_ms()) * 1000
+        Duration::from_millis(self.clock.now_ms().saturating_sub(self.clock.view_at_ms()))
     }
 
-    /// Brings a countdown up to date. `left_us` is its value in the latest cluster view.
-    pub(crate) fn left_us(&self, left_us: u64) -> u64 {
-        left_us.saturating_sub(self.since_view_us())
+    /// Brings a countdown up to date. `left` is its value in the latest cluster view.
+    pub(crate) fn left(&self, left: Duration) -> Duration {
+        left.saturating_sub(self.since_view())
     }
 
     /// Returns whether the prompt contains emoji. Terminals disagree on their width, which can
@@ -162,16 +164,16 @@ impl State {
         matches!(&self.mode, InputMode::Prompt(prompt) if prompt.input.value().chars().any(|c| c >= '\u{1f000}'))
     }
 
-    /// Returns the age of a node's last report in microseconds, or `None` if the node is in-process
+    /// Returns the age of a node's last report, or `None` if the node is in-process
     /// or has not reported.
-    pub(crate) fn age_us(&self, node: &NodeView) -> Option<u64> {
-        node.connection.as_ref()?.age_us.map(|age| age + self.since_view_us())
+    pub(crate) fn age(&self, node: &NodeView) -> Option<Duration> {
+        node.connection.as_ref()?.age.map(|age| age + self.since_view())
     }
 
     /// Returns the age of a running node's last report, if that report is stale.
-    pub(crate) fn stale_us(&self, node: &NodeView) -> Option<u64> {
+    pub(crate) fn stale_age(&self, node: &NodeView) -> Option<Duration> {
         // Reports do not become stale while the user has paused the cluster.
-        self.age_us(node).filter(|age| node.is_running() && !self.view.stopped && *age >= STALE_US)
+        self.age(node).filter(|age| node.is_running() && !self.view.stopped && *age >= STALE_AGE)
     }
 
     /// Returns whether the diagram shows messages in flight.

@@ -6,9 +6,10 @@ use super::event_log::{EventLine, EventLog};
 use crate::model::event::{POLLED_LEADER, POLLED_TERM};
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting};
 use crate::raft::{EventKind, NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// How far apart the event of an election and the first view of its winner can be.
-const EVENT_DISTANCE_US: u64 = 2_000_000;
+const EVENT_DISTANCE: ClusterDuration = ClusterDuration::from_secs(2);
 
 type Leadership = (NodeId, Option<Term>);
 
@@ -16,7 +17,7 @@ type Leadership = (NodeId, Option<Term>);
 pub(super) struct UnseenElections {
     current: Option<Leadership>,
     /// The last election that an event announced, and its time.
-    announced: Option<(Leadership, u64)>,
+    announced: Option<(Leadership, ClusterTime)>,
     /// The leader and the serial number of the last line that was added.
     added: Option<(Leadership, u64)>,
 }
@@ -34,12 +35,12 @@ impl UnseenElections {
             return;
         }
         self.current = Some(led);
-        if self.announced.is_some_and(|(won, us)| won == led && us.abs_diff(view.now_us) <= EVENT_DISTANCE_US) {
+        if self.announced.is_some_and(|(won, at)| won == led && at.abs_diff(view.now) <= EVENT_DISTANCE) {
             return;
         }
         let term = term.map_or_else(String::new, |term| format!(" in term {term}"));
         let text = format!("{node} is the leader{term} (election not seen)");
-        let line = EventLine::remark(view.now_us, view.unix_us_at(view.now_us), text.clone(), Tone::Info);
+        let line = EventLine::remark(view.now, view.unix_time_at(view.now), text.clone(), Tone::Info);
         self.added = Some((led, events.next_serial));
         events.push(EventLine { node: Some(node), milestone: Some(text), ..line });
     }
@@ -47,9 +48,9 @@ impl UnseenElections {
     /// Removes the added line if the event of that election arrives after all.
     pub(super) fn record_event(&mut self, event: &ClusterEvent, events: &mut EventLog) {
         let Some(won) = winner(event) else { return };
-        self.announced = Some((won, event.at_us));
+        self.announced = Some((won, event.at));
         if let Some((_, serial)) = self.added.take_if(|(led, _)| *led == won) {
-            events.lines.retain(|line| line.serial != serial || line.at_us.abs_diff(event.at_us) > EVENT_DISTANCE_US);
+            events.lines.retain(|line| line.serial != serial || line.at.abs_diff(event.at) > EVENT_DISTANCE);
         }
     }
 }

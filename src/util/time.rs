@@ -19,17 +19,27 @@ use serde::{Deserialize, Serialize};
 
 /// A span of time on any clock, for code that only displays or stores it.
 pub trait Span: Copy {
+    fn from_micros(micros: u64) -> Self;
+
     /// Returns the length in whole microseconds, or `u64::MAX` if it is longer than that.
     fn micros(self) -> u64;
 }
 
 impl Span for Duration {
+    fn from_micros(micros: u64) -> Self {
+        Self::from_micros(micros)
+    }
+
     fn micros(self) -> u64 {
         u64::try_from(self.as_micros()).unwrap_or(u64::MAX)
     }
 }
 
 impl Span for ClusterDuration {
+    fn from_micros(micros: u64) -> Self {
+        Self(micros)
+    }
+
     fn micros(self) -> u64 {
         self.0
     }
@@ -37,6 +47,10 @@ impl Span for ClusterDuration {
 
 /// Plain microseconds, as the core and the protocols count them.
 impl Span for u64 {
+    fn from_micros(micros: u64) -> Self {
+        micros
+    }
+
     fn micros(self) -> u64 {
         self
     }
@@ -92,6 +106,11 @@ impl ClusterDuration {
     pub const fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))
     }
+
+    #[must_use]
+    pub const fn abs_diff(self, other: Self) -> Self {
+        Self(self.0.abs_diff(other.0))
+    }
 }
 
 /// Saturates, because a span may come from a file or from another process.
@@ -121,6 +140,14 @@ impl Mul<u64> for ClusterDuration {
 
     fn mul(self, factor: u64) -> Self {
         Self(self.0.saturating_mul(factor))
+    }
+}
+
+impl Mul<ClusterDuration> for u64 {
+    type Output = ClusterDuration;
+
+    fn mul(self, span: ClusterDuration) -> ClusterDuration {
+        span * self
     }
 }
 
@@ -186,6 +213,21 @@ macro_rules! point_in_time {
                 self.0.checked_sub(earlier.0).map(<$span>::from_micros)
             }
 
+            /// Returns the time between the two, whichever is earlier.
+            pub const fn abs_diff(self, other: Self) -> $span {
+                <$span>::from_micros(self.0.abs_diff(other.0))
+            }
+
+            #[must_use]
+            pub const fn midpoint(self, other: Self) -> Self {
+                Self(self.0.midpoint(other.0))
+            }
+
+            /// Returns the number of whole periods since the clock read zero.
+            pub fn periods(self, period: $span) -> u64 {
+                self.0 / period.micros()
+            }
+
             /// Returns the time since the clock read zero.
             pub const fn since_start(self) -> $span {
                 self.since(Self::ZERO)
@@ -236,9 +278,21 @@ point_in_time! {
 }
 
 impl ClusterTime {
+    /// Returns the microseconds, for an axis that also has times before the start.
+    pub(crate) const fn as_signed_micros(self) -> i64 {
+        self.0.cast_signed()
+    }
+
     /// Returns the first multiple of `period` that is later than this time.
     pub(crate) const fn next_boundary(self, period: ClusterDuration) -> Self {
         Self((self.0 + 1).next_multiple_of(period.0))
+    }
+}
+
+impl RealTime {
+    /// Returns the time at which `elapsed` has passed since the start.
+    pub fn after(elapsed: Duration) -> Self {
+        Self::ZERO + elapsed
     }
 }
 
@@ -261,17 +315,15 @@ pub mod micros {
 
 /// Like [`micros`], for an `Option`. The field also needs `default`, or it cannot be left out.
 pub mod optional_micros {
-    use std::time::Duration;
-
     use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
     use super::Span;
 
-    pub fn serialize<S: Serializer>(span: &Option<Duration>, serializer: S) -> Result<S::Ok, S::Error> {
+    pub fn serialize<S: Serializer>(span: &Option<impl Span>, serializer: S) -> Result<S::Ok, S::Error> {
         span.map(Span::micros).serialize(serializer)
     }
 
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
-        Ok(Option::deserialize(deserializer)?.map(Duration::from_micros))
+    pub fn deserialize<'de, D: Deserializer<'de>, T: Span>(deserializer: D) -> Result<Option<T>, D::Error> {
+        Ok(Option::deserialize(deserializer)?.map(T::from_micros))
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The corresponding parsers are in the `model` module.
 
-use super::time::Span;
+use super::time::{ClusterTime, Span};
 
 const MS: u64 = 1_000;
 const SECOND: u64 = 1_000 * MS;
@@ -63,12 +63,13 @@ pub fn latency(span: impl Span) -> String {
 
 /// Formats a cluster timestamp as `mm:ss.mmm`.
 #[must_use]
-pub fn clock(us: u64) -> String {
-    format!("{}.{:03}", minutes(us), us / MS % 1_000)
+pub fn clock(time: ClusterTime) -> String {
+    format!("{}.{:03}", minutes(time.since_start()), time.as_millis() % 1_000)
 }
 
 /// Formats a time as minutes and seconds: `09:58`.
-pub(crate) fn minutes(us: u64) -> String {
+pub(crate) fn minutes(span: impl Span) -> String {
+    let us = span.micros();
     format!("{:02}:{:02}", us / MINUTE, us / SECOND % 60)
 }
 

@@ -226,10 +226,10 @@ async fn send_operation(
     let within = match &mut operation {
         Operation::Submit { .. } | Operation::Read { .. } => Some(endpoints.timeout_or_default()),
         Operation::Load { .. } => None,
-        Operation::Wait { timeout_us, .. } => {
+        Operation::Wait { timeout: limit, .. } => {
             let has_own_timeout = input_line.text.split_whitespace().any(|word| word.eq_ignore_ascii_case("timeout"));
             if let Some(timeout) = endpoints.timeout.filter(|_| !has_own_timeout) {
-                *timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
+                *limit = timeout;
             }
             None
         }

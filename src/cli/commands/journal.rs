@@ -19,6 +19,7 @@ use crate::model::{ClusterEvent, ClusterEventKind, narrate};
 use crate::server::control::{audit, journal};
 use crate::util::input::{self, InputLimit};
 use crate::util::text::{safe, utc};
+use crate::util::time::ClusterTime;
 
 /// The size limit for an audit log file. Nodes rotate their audit logs well below this size.
 const AUDIT_LOG: InputLimit = InputLimit { name: "file of the audit log", bytes: 64 << 20 };
@@ -53,7 +54,7 @@ fn journal_rows(directory: &Path) -> impl Iterator<Item = Row> {
         stdio::warn(&format!("{} entries of the journal are damaged or were dropped", part.missing));
     }
     part.entries.into_iter().filter_map(|entry| {
-        let event = ClusterEvent { number: 0, at_us: entry.at_us, kind: entry.kind };
+        let event = ClusterEvent { number: 0, at: ClusterTime::from_micros(entry.at_us), kind: entry.kind };
         let text = narrate::describe_event(&event).or_else(|| match &event.kind {
             ClusterEventKind::RunState { node, run_state } => Some(format!("{node} is {}", run_state.name())),
             ClusterEventKind::Node { node, event } => Some(safe(&format!("{node}: {}", event.kind))),

@@ -286,8 +286,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
         // Wait for the first election. A command that prints events skips the wait, so that its
         // output includes the election.
         if !needs.follow_events {
-            let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
-            let _ = session.request(Operation::Wait { condition: Condition::Converged, timeout_us }, None).await;
+            let _ = session.request(Operation::Wait { condition: Condition::Converged, timeout }, None).await;
         }
         return Ok((session, guard));
     }

@@ -8,11 +8,12 @@ use tokio::time::{Instant, sleep};
 use super::waiting::Waiting;
 use crate::insight::{self, Assessment, Finding, Kind, Severity, Verdict};
 use crate::model::confirmation::Confirmation;
-use crate::model::timing::{CHECK_WATCH_US, FIRST_LOOK_EXTRA_US, FIRST_LOOK_US, SECOND_LOOK_US, WHY_WATCH_US};
+use crate::model::timing::{CHECK_WATCH, FIRST_LOOK, FIRST_LOOK_EXTRA, SECOND_LOOK, WHY_WATCH};
 use crate::model::{Cause, ClusterView, Limits};
 use crate::session::Session;
 use crate::session::groups::{self, SurveyGroups, SurveyResult};
 use crate::session::handle::is_settled;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 const VIEW_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -87,16 +88,16 @@ impl Observer {
         is_patient: bool,
         announce: &mut (impl FnMut() + ?Sized),
     ) -> Arc<ClusterView> {
-        let limit_us = if is_patient { WHY_WATCH_US } else { CHECK_WATCH_US };
+        let limit = if is_patient { WHY_WATCH } else { CHECK_WATCH };
         let mut has_waited = false;
         let mut confirmation = Confirmation::default();
         loop {
-            confirmation.look(view.watched_us());
+            confirmation.look(view.watched());
             // The longer a command watches, the more likely it catches a member in a passing state.
             let findings = Observation::of(&view, self.limits).assess().findings;
             for finding in findings.iter().filter(|finding| is_cause(finding, &view)) {
                 let is_passing = has_waited && finding.kind.may_be_passing();
-                if confirmation.confirms(finding.kind, if is_passing { SECOND_LOOK_US } else { 0 }) {
+                if confirmation.confirms(finding.kind, if is_passing { SECOND_LOOK } else { ClusterDuration::ZERO }) {
                     // What is still in doubt may be the better explanation.
                     return if has_waited && !view.doubts.is_empty() {
                         self.complete(session, view).await
@@ -108,7 +109,7 @@ impl Observer {
             let follows_hints = is_patient && !findings.iter().any(|finding| finding.kind.is_conclusive());
             let mut suspicions = view.coverage.iter().flat_map(|coverage| &coverage.suspicions);
             let is_suspicious = suspicions.any(|it| follows_hints || !it.is_faint);
-            if !is_suspicious || view.watched_us() >= limit_us || session.is_closed() {
+            if !is_suspicious || view.watched().since_start() >= limit || session.is_closed() {
                 return if has_waited { self.complete(session, view).await } else { view };
             }
             if !std::mem::replace(&mut has_waited, true) {
@@ -151,8 +152,8 @@ impl Observer {
     async fn view(self, session: &Session) -> Arc<ClusterView> {
         let _waiting = Waiting::on("the first readings of all members");
         let mut view = session.status(self.timeout).await;
-        let until_us = FIRST_LOOK_US.min(view.watched_us() + FIRST_LOOK_EXTRA_US);
-        while view.coverage.is_some() && view.watched_us() < until_us && !session.is_closed() {
+        let until = (ClusterTime::ZERO + FIRST_LOOK).min(view.watched() + FIRST_LOOK_EXTRA);
+        while view.coverage.is_some() && view.watched() < until && !session.is_closed() {
             sleep(VIEW_INTERVAL / 8).await;
             view = session.latest();
         }
@@ -167,7 +168,7 @@ impl Observer {
             view = session.settled(self.timeout).await;
         }
         let began = Instant::now();
-        let mut complete_us = None;
+        let mut complete_at = None;
         let mut leader_found_after = None;
         loop {
             if leader_found_after.is_none() && view.leader().is_some() {
@@ -177,8 +178,8 @@ impl Observer {
                 .filter(|wait| began.elapsed() < wait.limit);
             if wait.is_none() {
                 // Later doubts are left to the next command, so that this one ends.
-                let complete_us = *complete_us.get_or_insert_with(|| view.watched_us());
-                if view.stopped || session.is_closed() || view.doubts.values().all(|since_us| *since_us > complete_us) {
+                let complete_at = *complete_at.get_or_insert_with(|| view.watched());
+                if view.stopped || session.is_closed() || view.doubts.values().all(|since| *since > complete_at) {
                     return view;
                 }
             }

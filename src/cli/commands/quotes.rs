@@ -25,10 +25,8 @@ struct Server {
 impl Server {
     /// Returns `None` if the member does not respond.
     fn of(node: &NodeView) -> Option<Self> {
-        let connection = node
-            .connection
-            .as_ref()
-            .filter(|it| !it.address.is_empty() && it.failure.is_none() && it.age_us.is_some())?;
+        let connection =
+            node.connection.as_ref().filter(|it| !it.address.is_empty() && it.failure.is_none() && it.age.is_some())?;
         Some(Self { name: node.id.to_string(), address: connection.address.clone() })
     }
 }

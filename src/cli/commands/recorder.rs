@@ -16,6 +16,7 @@ use super::{SessionOptions, ShutdownSignal, connect, wait_for_shutdown};
 use crate::cli::errors::{UnreachableError, with_causes};
 use crate::cli::{Exit, stdio};
 use crate::insight;
+use crate::model::Pace;
 use crate::model::{Access, values};
 use crate::recording::directory::DirectoryWriter;
 use crate::recording::growing::SAVE_INTERVAL;
@@ -25,7 +26,7 @@ use crate::tui::changes::is_busy;
 use crate::util::units::size;
 
 const DIRECTORY_LIMIT_BYTES: u64 = 1 << 30;
-const VIEW_INTERVAL_US: u64 = 1_000_000;
+const VIEW_INTERVAL: Duration = Duration::from_secs(1);
 const RECONNECT_DELAY: Duration = Duration::from_secs(1);
 
 /// Parses `--record-limit`.
@@ -113,9 +114,9 @@ pub(in crate::cli) async fn record(
             Ok(()) = session.view.changed() => {
                 // Keep one view per second, each change of health, and the views around each event.
                 let view = session.latest();
-                let state = Some((view.real_us / VIEW_INTERVAL_US, insight::stable_summary(&view)));
+                let state = Some((view.real_now.periods(VIEW_INTERVAL), insight::stable_summary(&view)));
                 if state == last && is_busy(&view) && !view.is_polled() {
-                    recorder.record_steady(now_ms(), &view, VIEW_INTERVAL_US);
+                    recorder.record_steady(now_ms(), &view, Pace::REAL.to_cluster(VIEW_INTERVAL));
                 } else if state == last {
                     recorder.record_idle(now_ms(), &view);
                 } else {

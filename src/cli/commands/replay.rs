@@ -27,6 +27,7 @@ use crate::tui::event_log::EventLine;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::text::{sanitize_str, utc};
+use crate::util::time::{ClusterTime, UnixTime};
 use crate::util::units::{clock, duration};
 
 /// The examples at the end of `--help`.
@@ -117,8 +118,8 @@ fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
 pub(in crate::cli) fn warn_if_past_end(recording: &Recording, at: Seek) {
     let (first_ms, last_ms) = recording.span_ms();
     let length_ms = last_ms - first_ms;
-    let last_us = recording.blocks.last().map_or(0, |block| block.last_us);
-    if matches!(at, Seek::By(ms) if ms.unsigned_abs() > length_ms) || matches!(at, Seek::At(us) if us > last_us) {
+    let last_at = recording.blocks.last().map_or(ClusterTime::ZERO, |block| block.last_at);
+    if matches!(at, Seek::By(ms) if ms.unsigned_abs() > length_ms) || matches!(at, Seek::At(time) if time > last_at) {
         crate::cli::stdio::warn(&format!("the recording lasts only {}; showing its end", duration(length_ms * 1_000)));
     }
 }
@@ -126,13 +127,13 @@ pub(in crate::cli) fn warn_if_past_end(recording: &Recording, at: Seek) {
 /// Prints an event. One from a directory needs a clock time, because cluster time restarts with the
 /// recorder.
 fn write_event(line: &EventLine, output: Output, is_dated: bool, out: &mut dyn Write) -> io::Result<()> {
-    let at = line.unix_us.filter(|us| is_dated && *us > 0).map(|us| utc(Duration::from_micros(us)));
+    let at = line.unix_time.filter(|at| is_dated && *at > UnixTime::ZERO).map(|at| utc(at.since_start()));
     if output == Output::Table {
         let times = if line.count > 1 { format!(" ({} similar events)", line.count) } else { String::new() };
         let form = LineFormat::text_for_locale();
-        return writeln!(out, "{} {}{times}", at.unwrap_or_else(|| clock(line.at_us)), form.transliterate(&line.text));
+        return writeln!(out, "{} {}{times}", at.unwrap_or_else(|| clock(line.at)), form.transliterate(&line.text));
     }
-    let at_us = (!line.is_from_journal).then_some(line.at_us);
+    let at_us = (!line.is_from_journal).then_some(line.at.as_micros());
     let mut event = serde_json::json!({"version": VERSION, "at_us": at_us, "text": line.text, "count": line.count});
     if is_dated {
         event["at"] = at.into();
@@ -141,30 +142,30 @@ fn write_event(line: &EventLine, output: Output, is_dated: bool, out: &mut dyn W
 }
 
 /// Describes the gap between two Unix times. Like an event from a journal, it has no cluster time.
-fn gap_line(from_us: u64, to_us: u64) -> EventLine {
-    let length = to_us.checked_sub(from_us).map_or_else(|| "the clock was set back".to_owned(), duration);
-    let text = format!("nothing was recorded until {} ({length})", utc(Duration::from_micros(to_us)));
-    EventLine { is_from_journal: true, ..EventLine::remark(0, Some(from_us), text, Tone::Warn) }
+fn gap_line(from: UnixTime, to: UnixTime) -> EventLine {
+    let length = to.checked_since(from).map_or_else(|| "the clock was set back".to_owned(), duration);
+    let text = format!("nothing was recorded until {} ({length})", utc(to.since_start()));
+    EventLine { is_from_journal: true, ..EventLine::remark(ClusterTime::ZERO, Some(from), text, Tone::Warn) }
 }
 
 /// Prints the events in a directory, and each period in which nothing was recorded.
 fn write_directory(path: &Path, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
-    let mut previous: Option<(u32, u64)> = None;
+    let mut previous: Option<(u32, UnixTime)> = None;
     recordings::for_each(path, |part, run| {
         let replay = Replay::from_recording(part, Grammar::default());
         let first = replay.view();
         let dated = |line: &EventLine| EventLine {
-            unix_us: line.unix_us.or_else(|| first.unix_us_at(line.at_us)),
+            unix_time: line.unix_time.or_else(|| first.unix_time_at(line.at)),
             ..line.clone()
         };
         let mut lines = replay.events().lines.iter().map(dated).peekable();
-        for &(_, unix_us) in replay.view_times().iter().filter(|(_, unix_us)| *unix_us > 0) {
-            if let Some((previous_run, from_us)) = previous.replace((run, unix_us))
-                && (previous_run != run || unix_us.saturating_sub(from_us) > GAP_MS * 1_000)
+        for &(_, unix_time) in replay.view_times().iter().filter(|(_, unix_time)| *unix_time > UnixTime::ZERO) {
+            if let Some((previous_run, from)) = previous.replace((run, unix_time))
+                && (previous_run != run || unix_time.since(from) > Duration::from_millis(GAP_MS))
             {
-                write_event(&gap_line(from_us, unix_us), output, true, out)?;
+                write_event(&gap_line(from, unix_time), output, true, out)?;
             }
-            while let Some(line) = lines.next_if(|line| line.unix_us <= Some(unix_us)) {
+            while let Some(line) = lines.next_if(|line| line.unix_time <= Some(unix_time)) {
                 write_event(&line, output, true, out)?;
             }
         }
@@ -198,10 +199,10 @@ pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::R
         let replay = Replay::from_recording(recording, Grammar::default());
         let first = replay.view();
         // Traces and logs that have clock times are compared with other logs.
-        let is_dated = first.engine.is_traced() && first.unix_us > 0;
+        let is_dated = first.engine.is_traced() && first.unix_time > UnixTime::ZERO;
         for line in &replay.events().lines {
-            let unix_us = line.unix_us.or_else(|| first.unix_us_at(line.at_us));
-            write_event(&EventLine { unix_us, ..line.clone() }, output, is_dated, out)?;
+            let unix_time = line.unix_time.or_else(|| first.unix_time_at(line.at));
+            write_event(&EventLine { unix_time, ..line.clone() }, output, is_dated, out)?;
         }
         return Ok(Exit::Success);
     }

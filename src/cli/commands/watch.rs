@@ -138,7 +138,7 @@ impl EventPrinter {
         if missed > 0 {
             writeln!(out, "{}", self.form.missed(missed))?;
         }
-        for line in self.repeats.lines(event, view.unix_us_at(event.at_us)) {
+        for line in self.repeats.lines(event, view.unix_time_at(event.at)) {
             writeln!(out, "{line}")?;
         }
         Ok(())

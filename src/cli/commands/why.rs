@@ -15,7 +15,7 @@ use crate::insight::report::why::WhyDocument;
 use crate::insight::{self, Answer, NoService, Severity};
 use crate::model::grammar::{self, GrammarError};
 use crate::model::narrate::safe;
-use crate::model::timing::WHY_WATCH_US;
+use crate::model::timing::WHY_WATCH;
 use crate::model::{ClusterView, Operation, Topic, VerdictKind};
 use crate::raft::format_node_ids;
 use crate::session::Session;
@@ -71,7 +71,7 @@ pub async fn run(
     let observer = Observer::new(arguments.endpoints.timeout_or_default(), arguments.limits.limits());
     let Observation { view, groups } = if arguments.about.is_empty() {
         let mut announce = || {
-            let _ = writeln!(err, "watching for up to {}, to catch brief faults", duration(WHY_WATCH_US));
+            let _ = writeln!(err, "watching for up to {}, to catch brief faults", duration(WHY_WATCH));
         };
         observer.investigate(&session, groups, &mut announce).await
     } else {

@@ -40,6 +40,7 @@ use crate::tui::event::UiEvent;
 use crate::tui::replay::Replay;
 use crate::tui::update::{send, update};
 use crate::util::sweep::sweep;
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 use crate::util::units::{age, clock, duration};
 
 const NODES: u64 = 5;
@@ -99,7 +100,7 @@ impl Console {
 
     /// Sends a command, and lets `ms` of virtual time pass.
     pub(super) async fn run(&mut self, line: &str, ms: u64) {
-        eprintln!("{} {line}", clock(self.view().now_us));
+        eprintln!("{} {line}", clock(self.view().now));
         let effects = send(&mut self.screen.state, grammar::parse(line).unwrap());
         self.perform(effects);
         self.run_for(ms).await;
@@ -215,32 +216,32 @@ fn check_lanes(html: &Value) {
 }
 
 /// Compares the exports with the events of the session. Returns the length of each outage.
-fn check_exports(recording: &Recording) -> Vec<u64> {
+fn check_exports(recording: &Recording) -> Vec<ClusterDuration> {
     let grammar = Grammar::default();
     let report = markdown::page(recording.clone(), grammar);
     let html = serde_json::to_value(ReplayData::from_recording(recording.clone(), grammar, None)).unwrap();
     let mut replay = Replay::from_recording(recording.clone(), grammar);
     let mut canvas = Canvas::new(&TuiOptions::default(), (200, 60)).unwrap();
     let mut outages = Vec::new();
-    for ClusterEvent { at_us, kind, .. } in events(recording) {
-        let at = clock(at_us);
+    for ClusterEvent { at: time, kind, .. } in events(recording) {
+        let at = clock(time);
         match kind {
             ClusterEventKind::Outage(outage) => {
-                let began_us = at_us - outage.duration_us;
-                outages.push((began_us, at_us));
+                let began = time.saturating_sub(outage.duration);
+                outages.push((began, time));
                 replay.seek(parse_position(&at).unwrap());
                 let why = insight::diagnose_topic(&replay.view(), Topic::Outage).message();
                 let cause = why.strip_prefix(&format!("writes stopped {outage}: ")).expect(&why);
                 assert!(cause.contains(" down") || cause.contains(" cut"), "{cause}");
-                assert_has(&report.replace('\\', ""), &format!("| {} | {outage} | {cause} |", clock(began_us)));
+                assert_has(&report.replace('\\', ""), &format!("| {} | {outage} | {cause} |", clock(began)));
                 let frame = canvas.draw(&replay);
                 for output in [&report, &svg(&frame), &ansi(&frame)] {
-                    assert_has(output, &format!("after {}", duration(outage.duration_us)));
+                    assert_has(output, &format!("after {}", duration(outage.duration)));
                 }
             }
             ClusterEventKind::Node { node, event } if event.kind == EventKind::BecameLeader => {
                 assert_has(&report, &format!("| {at} | {node} | {} |", event.term));
-                assert_has(&html["leaders"].to_string(), &json!([at_us, node.to_string(), event.term.0]).to_string());
+                assert_has(&html["leaders"].to_string(), &json!([time, node.to_string(), event.term.0]).to_string());
                 replay.seek(parse_position(&at).unwrap());
                 assert_eq!(status(&replay.view())["leader"], node.to_string(), "at {at}");
             }
@@ -249,19 +250,19 @@ fn check_exports(recording: &Recording) -> Vec<u64> {
                 assert!(!replay.view().node(node).unwrap().is_running(), "at {at}");
             }
             ClusterEventKind::Forecast { message, .. } if message.contains("writes waited") => {
-                let (began_us, ended_us) = outages.last().expect(&message);
-                assert_has(&message, &format!("writes waited {}", duration(ended_us - began_us)));
+                let (began, ended) = outages.last().expect(&message);
+                assert_has(&message, &format!("writes waited {}", duration(ended.since(*began))));
             }
             _ => {}
         }
     }
     assert_eq!(html["outages"], json!(outages));
     check_lanes(&html);
-    outages.iter().map(|(began_us, ended_us)| ended_us - began_us).collect()
+    outages.iter().map(|(began, ended)| ended.since(*began)).collect()
 }
 
 /// Checks that each outage takes its share of the timeline's width, to within a column.
-fn check_timeline(console: &Console, outages: &[u64]) {
+fn check_timeline(console: &Console, outages: &[ClusterDuration]) {
     let page = console.page("gt");
     let times: Vec<_> =
         page.lines().filter_map(|line| line.split(' ').nth(1)).filter(|word| word.starts_with("00:")).collect();
@@ -269,11 +270,11 @@ fn check_timeline(console: &Console, outages: &[u64]) {
     let (_, lane) = page.lines().find_map(|line| line.split_once("verdict  ")).expect(&page);
     let lane: Vec<_> = lane.trim_end_matches(['│', '┃', '║', ' ']).chars().collect();
     let view = console.view();
-    let columns = |us: u64| us as usize * lane.len() / view.now_us as usize;
-    let after_start: String = lane[columns(view.history.leaders[0].since_us) + 1..].iter().collect();
+    let columns = |at: ClusterTime| at.as_micros() as usize * lane.len() / view.now.as_micros() as usize;
+    let after_start: String = lane[columns(view.history.leaders[0].since) + 1..].iter().collect();
     let filled =
         after_start.replace("slow", "~~~~").replace("STALLED", "~~~~~~~").replace('█', "~").replace("~ ", "~~");
-    let expected = columns(outages.iter().sum());
+    let expected = columns(ClusterTime::ZERO + outages.iter().copied().sum());
     assert!(filled.matches('~').count().abs_diff(expected) <= outages.len() + 1, "{expected} columns:\n{page}");
     for us in outages {
         assert_has(&page, &format!("waited {}", duration(*us)));
@@ -411,7 +412,9 @@ fn a_saved_incident_agrees_with_the_report_of_its_logs() {
             assert_has(&report, &format!("| {} | {leader} | {} |", shown(&led["elected_at"]), led["term"]));
             let end = &led["end"];
             if !end.is_null() && end["leaderless_ms"] != 0 {
-                let length = describe_leaderless(end["leaderless_ms"].as_u64().map(|ms| ms * 1_000));
+                let length = describe_leaderless(
+                    end["leaderless_ms"].as_u64().map(|ms| ms * 1_000).map(ClusterDuration::from_micros),
+                );
                 assert_has(
                     &report,
                     &format!("| {} | {length} | {} |", shown(&end["at"]), end["text"].as_str().unwrap()),
@@ -468,8 +471,12 @@ async fn the_recorders_exports_agree_with_the_dashboards() {
 
 #[test]
 fn markdown_export_has_clock_times_however_long_the_recorder_has_run() {
-    let mut view =
-        ClusterView { now_us: 86_000_000_000, unix_us: 1_800_000_000_000_000, pace: Pace::REAL, ..views::healthy(3) };
+    let mut view = ClusterView {
+        now: ClusterTime::from_secs(86_000),
+        unix_time: UnixTime::from_secs(1_800_000_000),
+        pace: Pace::REAL,
+        ..views::healthy(3)
+    };
     view.session.hosting = Hosting::Attached;
     let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);
     recorder.record(0, Record::View(Box::new(view)));
@@ -492,7 +499,7 @@ fn markdown_export_escapes_member_names() {
 #[test]
 fn markdown_export_does_not_date_an_election_before_the_recording() {
     let view = views::healthy(3);
-    let row = format!("| before {} | n3 | 7 |", clock(view.now_us));
+    let row = format!("| before {} | n3 | 7 |", clock(view.now));
     let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);
     recorder.record(0, Record::View(Box::new(view)));
     assert_has(&markdown::page(recorder.recording(), Grammar::default()), &row);
@@ -514,7 +521,12 @@ fn exported_script_has_the_exact_value_or_a_remark() {
             }
             recorder.record(
                 1,
-                Record::Answer { at_us: 0, line: format!("$ {line}: stored"), is_ok: true, is_milestone: true },
+                Record::Answer {
+                    at: ClusterTime::ZERO,
+                    line: format!("$ {line}: stored"),
+                    is_ok: true,
+                    is_milestone: true,
+                },
             );
             let script = script::script(&recorder.recording(), grammar);
             let operations: Vec<_> = script.lines().filter_map(|line| grammar.read_line(line).unwrap()).collect();
@@ -528,7 +540,7 @@ fn exported_script_has_the_exact_value_or_a_remark() {
 fn exported_script_waits_for_a_leader_that_had_not_committed_yet() {
     let mut elected = views::healthy(3);
     elected.nodes[2].term = Some(crate::raft::Term(8));
-    elected.nodes[2].vitals.backlog = crate::model::Backlog::Waiting(1_000_000);
+    elected.nodes[2].vitals.backlog = crate::model::Backlog::Waiting(ClusterDuration::from_secs(1));
     assert!(!insight::verdict(&elected).is_healthy());
     let sent = |line: &str| Record::Sent { line: line.into() };
     let view = |view| Record::View(Box::new(view));

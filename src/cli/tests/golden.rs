@@ -4,6 +4,7 @@
 
 use crate::node::ClientOutcome;
 use crate::session::{Channels, Session};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,7 +63,7 @@ fn mock_cluster(view: ClusterView) -> (Session, MockCluster) {
 
 impl MockCluster {
     async fn send_event(&self, number: u64, kind: ClusterEventKind) {
-        let happened = ClusterEvent { number, at_us: 61_002_000 + number, kind };
+        let happened = ClusterEvent { number, at: ClusterTime::from_micros(61_002_000 + number), kind };
         self.sender.send(Observation::Event(Arc::new(happened))).await.expect("the receiver should be open");
     }
 
@@ -83,7 +84,7 @@ fn leads() -> ClusterEventKind {
 }
 
 fn crashed() -> ClusterEventKind {
-    ClusterEventKind::RunState { node: NodeId(1), run_state: RunState::Crashed { at_us: 61_000_000 } }
+    ClusterEventKind::RunState { node: NodeId(1), run_state: RunState::Crashed { at: RealTime::from_secs(61) } }
 }
 
 fn applied() -> Answer {
@@ -230,12 +231,12 @@ async fn plain_json_matches_golden_file() {
         Answer::Client {
             outcome: ClientOutcome::Unknown { reason: "n3 was lost before it answered".into() },
             node: None,
-            elapsed_us: 0,
+            elapsed: ClusterDuration::ZERO,
         },
         Answer::Client {
             outcome: ClientOutcome::NotApplied { reason: "n3 does not lead any more".into() },
             node: None,
-            elapsed_us: 0,
+            elapsed: ClusterDuration::ZERO,
         },
         Answer::Refused { code: RefusalCode::Invalid, message: "arm first".into() },
         Answer::TimedOut { message: "n1 lacks 12 entries".into() },

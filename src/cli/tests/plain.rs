@@ -3,6 +3,7 @@
 use crate::node::ClientOutcome;
 use crate::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, NodeId, Term};
 use crate::session::{Channels, Session};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime, UnixTime};
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
@@ -31,9 +32,9 @@ fn view() -> ClusterView {
         branch: String::new(),
         version: 1,
         name: "demo".into(),
-        now_us: 1_234_000,
-        real_us: 0,
-        unix_us: 1_797_951_600_000_000,
+        now: ClusterTime::from_millis(1_234),
+        real_now: RealTime::ZERO,
+        unix_time: UnixTime::from_secs(1_797_951_600),
         pace: Pace::INTERACTIVE,
         stopped: false,
         seed: 42,
@@ -155,7 +156,7 @@ impl Harness {
     }
 
     async fn send_event(&self, kind: ClusterEventKind) {
-        let event = Arc::new(ClusterEvent { number: 7, at_us: 61_002_000, kind });
+        let event = Arc::new(ClusterEvent { number: 7, at: ClusterTime::from_millis(61_002), kind });
         self.sender.send(Observation::Event(event)).await.expect("the receiver should be open");
     }
 
@@ -199,7 +200,7 @@ async fn next_command_waits_for_previous_answer_while_events_keep_printing() {
     let mut harness = Harness::new(LineFormat::Text);
     harness.write("# who leads?\n\nwait leader\nsubmit SET a 1\n").await;
     let wait = harness.request().await;
-    assert!(matches!(wait.operation, Operation::Wait { condition: Condition::Leader, timeout_us: 30_000_000 }));
+    assert_eq!(wait.operation, Operation::Wait { condition: Condition::Leader, timeout: Duration::from_secs(30) });
     settle().await;
     assert!(harness.request.try_recv().is_err(), "the second waits for the answer to the first");
     harness.send_event(leads()).await;
@@ -216,7 +217,7 @@ async fn next_command_waits_for_previous_answer_while_events_keep_printing() {
             Answer::Client {
                 outcome: ClientOutcome::Applied { position: LogPosition::new(5, 8), reply },
                 node: None,
-                elapsed_us: 32_000,
+                elapsed: ClusterDuration::from_millis(32),
             },
         )
         .await;
@@ -374,7 +375,7 @@ async fn json_mode_prints_one_object_per_line() {
             Answer::Client {
                 outcome: ClientOutcome::Value { index: Index(4), reply },
                 node: Some(N3),
-                elapsed_us: 900,
+                elapsed: ClusterDuration::from_micros(900),
             },
         )
         .await;

@@ -4,10 +4,15 @@ use crate::cli::lines::LineFormat;
 use crate::cli::repeats::EventCollapser;
 use crate::model::{ClusterEvent, ClusterEventKind};
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};
+use crate::util::time::ClusterTime;
 
 fn node_event(node: u64, at_ms: u64, kind: EventKind) -> ClusterEvent {
     let event = Event { term: Term(7), cause: Cause::Tick, kind };
-    ClusterEvent { number: at_ms, at_us: at_ms * 1_000, kind: ClusterEventKind::Node { node: NodeId(node), event } }
+    ClusterEvent {
+        number: at_ms,
+        at: ClusterTime::from_micros(at_ms * 1_000),
+        kind: ClusterEventKind::Node { node: NodeId(node), event },
+    }
 }
 
 /// Generates failed election attempts, 200 ms apart, with two events each.

@@ -19,6 +19,7 @@ use crate::tui::changes::record_view;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::sweep::sweep;
+use crate::util::time::{ClusterTime, UnixTime};
 use crate::util::units::clock;
 
 fn records(recording: &Recording) -> impl Iterator<Item = TimedRecord> {
@@ -54,7 +55,7 @@ fn assert_agrees_with_full_replay(path: &Path, count: u64) {
     assert_eq!(on_demand, whole);
     let mut full = Replay::from_recording(whole.recording, Grammar::default());
     let lines = &full.events().lines;
-    let events = lines.iter().step_by(lines.len().div_ceil(count as usize)).map(|line| clock(line.at_us));
+    let events = lines.iter().step_by(lines.len().div_ceil(count as usize)).map(|line| clock(line.at));
     let offsets = (1..=count).map(|part| format!("{}ms", full.position().last_ms * part / count));
     let times: Vec<_> = events.chain(offsets).collect();
     for time in times {
@@ -113,7 +114,7 @@ fn steady_load_keeps_every_event_and_the_views_near_a_change() {
         let mut recorder = SessionRecorder::new(usize::MAX);
         let mut old = ClusterView::default();
         for at_ms in (0..=1_500).step_by(50) {
-            let mut view = ClusterView { now_us: at_ms * 1_000, pace, ..views::healthy(5) };
+            let mut view = ClusterView { now: ClusterTime::from_micros(at_ms * 1_000), pace, ..views::healthy(5) };
             views::change(&mut view.nodes[2], |report| report.metrics.applied_per_second = 100.0);
             if at_ms >= 1_400 {
                 view.nodes[0].run_state = RunState::Paused;
@@ -124,7 +125,7 @@ fn steady_load_keeps_every_event_and_the_views_near_a_change() {
             } else {
                 ClusterEventKind::Applied { node, index: Index(2), previous_index: Index(1), command: "SET a 1".into() }
             };
-            recorder.record(at_ms, Record::Event(ClusterEvent { number: 0, at_us: view.now_us, kind }));
+            recorder.record(at_ms, Record::Event(ClusterEvent { number: 0, at: view.now, kind }));
             record_view(&mut recorder, at_ms, &old, &view);
             old = view;
         }
@@ -144,7 +145,12 @@ fn steady_load_keeps_every_event_and_the_views_near_a_change() {
 fn directory_listing_marks_gaps_and_states_each_leader_once() {
     let view = |second: u64, term: Option<u64>| {
         let now_us = second * 1_000_000;
-        let mut view = ClusterView { now_us, unix_us: now_us, pace: Pace::REAL, ..views::healthy(5) };
+        let mut view = ClusterView {
+            now: ClusterTime::from_micros(now_us),
+            unix_time: UnixTime::from_micros(now_us),
+            pace: Pace::REAL,
+            ..views::healthy(5)
+        };
         view.session.hosting = Hosting::Attached;
         for node in &mut view.nodes {
             node.term = term.map(Term);
@@ -154,7 +160,7 @@ fn directory_listing_marks_gaps_and_states_each_leader_once() {
     };
     let won = |second: u64, term: u64| {
         let kind = ClusterEventKind::Polled { node: NodeId(3), change: format!("is the leader in term {term}") };
-        (second, Record::Event(ClusterEvent { number: 0, at_us: second * 1_000_000, kind }))
+        (second, Record::Event(ClusterEvent { number: 0, at: ClusterTime::from_micros(second * 1_000_000), kind }))
     };
     let runs = [
         vec![view(1, Some(2)), won(2, 3), view(2, Some(3)), view(3, Some(4)), won(3, 4), view(4, Some(4))],

@@ -17,6 +17,7 @@ use crate::model::{
 };
 use crate::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
 use crate::util::text::width;
+use crate::util::time::{ClusterTime, RealTime};
 
 use super::streams::SharedOutput;
 use crate::support::headless::started;
@@ -36,8 +37,8 @@ pub(super) fn troubled() -> ClusterView {
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address: format!("10.0.0.{}:7101", node.id.0),
-            age_us: Some(120_000),
-            round_trip_us: Some(850),
+            age: Some(Duration::from_millis(120)),
+            round_trip: Some(Duration::from_micros(850)),
             failure: None,
             version: "0.1.0".into(),
             chaos: Some(node.id.0 != 4),
@@ -46,9 +47,10 @@ pub(super) fn troubled() -> ClusterView {
     let reach = view.nodes[0].connection.take();
     view.nodes[0] = NodeView { connection: reach, ..leader(1, 5) };
     change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
-    view.nodes[1].run_state = RunState::Unreachable { since_us: 180_000_000, reason: "connection refused".into() };
+    view.nodes[1].run_state =
+        RunState::Unreachable { since: RealTime::from_secs(180), reason: "connection refused".into() };
     change(&mut view.nodes[3], |own| (own.status.last.index, own.status.applied) = (Index(90), Index(90)));
-    let unreachable = RunState::Unreachable { since_us: 0, reason: "no route to host".into() };
+    let unreachable = RunState::Unreachable { since: RealTime::ZERO, reason: "no route to host".into() };
     view.nodes[4] = NodeView {
         connection: Some(ConnectionInfo { address: "10.0.0.5:7101".into(), ..ConnectionInfo::default() }),
         ..NodeView::new(NodeId(5), unreachable, None)
@@ -69,10 +71,10 @@ pub(super) fn troubled() -> ClusterView {
         number: 1,
         text: "cut n3>n4".into(),
         nodes: vec![NodeId(3), NodeId(4)],
-        disk_delay_us: None,
+        disk_delay: None,
         disk_full: false,
-        since_us: 1,
-        remaining_us: Some(9_500_000),
+        since: ClusterTime::from_micros(1),
+        remaining: Some(Duration::from_millis(9_500)),
         injected_by: Some("ann".into()),
         is_ours: false,
     }];
@@ -140,7 +142,8 @@ fn status_shows_which_nodes_have_fault_injection_enabled() {
         view.session.chaos_allowed = allowed;
         view.session.chaos = on.contains(&Some(true));
         for (node, chaos) in view.nodes.iter_mut().zip(on) {
-            node.connection = Some(ConnectionInfo { age_us: Some(1), chaos, ..ConnectionInfo::default() });
+            node.connection =
+                Some(ConnectionInfo { age: Some(Duration::from_micros(1)), chaos, ..ConnectionInfo::default() });
         }
         view
     };
@@ -190,7 +193,7 @@ fn check_warns_about_missing_or_lagging_nodes() {
     };
     reports(&healthy(5), |arguments| arguments.expect = 7, "5 members, 7 expected");
     let mut view = healthy(5);
-    view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
+    view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
     reports(&view, |_| {}, "n1 is down, n3 leads, 4 of 5 up");
     let mut view = healthy(5);
     change(&mut view.nodes[0], |own| own.status.quarantined = true);
@@ -233,7 +236,7 @@ fn check_is_critical_when_lag_exceeds_warning_and_critical_thresholds() {
 fn check_is_critical_when_stalled_and_unknown_when_unreachable() {
     let mut view = healthy(5);
     for node in view.nodes.iter_mut().skip(2) {
-        node.run_state = RunState::Crashed { at_us: 1 };
+        node.run_state = RunState::Crashed { at: RealTime::from_micros(1) };
     }
     let verdict = run_check(&view, |_| {});
     assert_eq!(verdict.exit, Exit::Critical);
@@ -255,7 +258,7 @@ fn check_is_critical_when_stalled_and_unknown_when_unreachable() {
     );
     let mut view = healthy(3);
     for node in &mut view.nodes {
-        node.run_state = RunState::Unreachable { since_us: 0, reason: "refused".into() };
+        node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "refused".into() };
     }
     let verdict = run_check(&view, |_| {});
     assert_eq!(verdict.exit, Exit::UNKNOWN);

@@ -10,7 +10,7 @@ use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::insight::{self, Kind};
 use crate::model::{ClusterView, TICK, impact};
-use crate::util::time::{ClusterDuration, Span as _, whole_micros};
+use crate::util::time::{Span as _, whole_micros};
 use crate::util::units::{counted, duration, or_dash, size};
 
 /// An election timeout above this value can trigger the `slow-detection` advice.
@@ -58,7 +58,7 @@ pub(crate) fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> 
 fn disk_advice(before: &ClusterView, timeout: Duration) -> Vec<Advice> {
     let mut all = Vec::new();
     for node in &before.nodes {
-        let median = node.vitals.sync.p50_us.map(Duration::from_micros);
+        let median = node.vitals.sync.p50;
         if let Some(median) = median.filter(|median| *median > timeout / 10) {
             let percent = median.micros() * 100 / timeout.micros().max(1);
             let took = duration(median);
@@ -89,7 +89,7 @@ fn link_advice(before: &ClusterView, timeout: Duration) -> Vec<Advice> {
     let mut all = Vec::new();
     let links = before.nodes.iter().flat_map(|node| node.environment.links.iter().map(move |link| (node.id, link)));
     let round_trips = links.clone().filter_map(|(node, link)| {
-        let round_trip = ClusterDuration::from_micros(link.round_trip_us?);
+        let round_trip = link.round_trip?;
         Some((PACE.to_real(round_trip), node, link.peer))
     });
     if let Some((slowest, node, peer)) = round_trips.max().filter(|(slowest, ..)| *slowest > timeout / 5) {
@@ -199,7 +199,7 @@ fn outage_advice(step: &StepReport, outage: &Outage, timeout: Duration) -> Optio
         ));
     }
     (outage.detect > total / 2 && timeout > LONG_ELECTION_TIMEOUT).then(|| {
-        let reported = step.write_outage.and_then(|outage| outage.detect_us.map(ClusterDuration::from_micros));
+        let reported = step.write_outage.and_then(|outage| outage.detect);
         let detect = duration(reported.map_or(outage.detect, |detect| PACE.to_real(detect)));
         let evidence = format!(
             "`{}`: nothing was written for {stalled}, including {detect} before an election started",

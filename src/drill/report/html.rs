@@ -7,7 +7,6 @@ use super::measured::Measured;
 use super::{DrillReport, ForecastResult, StepReport, SuiteReport, chart, text};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::model::OutagePhases;
-use crate::util::time::ClusterDuration;
 use crate::util::units::{duration, grouped, or_dash};
 
 /// The style sheet shared by drill reports and exported recordings.
@@ -65,11 +64,7 @@ fn stats(report: &DrillReport) -> String {
 }
 
 fn outage_bar(outage: OutagePhases) -> Option<String> {
-    let parts = [
-        ("detect", ClusterDuration::from_micros(outage.detect_us?)),
-        ("elect", ClusterDuration::from_micros(outage.elect_us?)),
-        ("first commit", ClusterDuration::from_micros(outage.commit_us?)),
-    ];
+    let parts = [("detect", outage.detect?), ("elect", outage.elect?), ("first commit", outage.commit?)];
     let mut page = String::from("<div class=\"parts\" aria-hidden=\"true\">");
     for (_, took) in parts {
         let _ = write!(page, "<span style=\"flex-grow:{}\"></span>", took.as_micros());

@@ -26,7 +26,7 @@ use super::verify::watch::{ConditionResult, ConditionStatus};
 use crate::drill::PACE;
 use crate::insight::report::VERSION;
 use crate::model::{NodeView, OutagePhases};
-use crate::util::time::{ClusterDuration, micros, optional_micros};
+use crate::util::time::{micros, optional_micros};
 use measured::{BlindSpot, Measured};
 use probe::ProbeReport;
 use verdict::DrillVerdict;
@@ -215,7 +215,7 @@ const CLIENT_RETRY: Duration = Duration::from_millis(200);
 
 /// Returns the real time that an outage took during a drill.
 pub(super) fn real_duration(outage: OutagePhases) -> Duration {
-    PACE.to_real(ClusterDuration::from_micros(outage.duration_us))
+    PACE.to_real(outage.duration)
 }
 
 impl StepReport {

@@ -361,7 +361,7 @@ impl Runner<'_> {
             let object = impact.target;
             let count = impact.count;
             // A drill always undoes its crash, and the forecast has to know that.
-            let operation = &impact::undoable(operation.clone(), 0);
+            let operation = &impact::undoable(operation.clone(), Duration::ZERO);
             return refused(format!(
                 "`{text}` affects {object}; {count}. {}. Add --yes to proceed",
                 insight::describe_expected_effect(view, operation)

@@ -48,7 +48,7 @@ use crate::model::{Answer, ClusterEvent, ClusterView, Condition, Hosting, Operat
 use crate::recording::SessionRecorder;
 use crate::session::{NoReply, Reply, Session};
 use crate::util::text::sanitize_str;
-use crate::util::time::{Span as _, UnixTime, whole_micros};
+use crate::util::time::{UnixTime, whole_micros};
 use crate::util::units::{counted, grouped};
 use crate::{insight, machine};
 use abort::AbortMonitor;
@@ -216,8 +216,7 @@ impl<'a> Runner<'a> {
         let view = session.latest();
         let seed = drill.seed.unwrap_or(settings.seed);
         let ledger = Ledger::new(drill.clients as usize, &drill.name, settings.run_id, seed);
-        let started_unix =
-            UnixTime::from_micros(view.unix_us).checked_sub(elapsed(started)).filter(|at| *at > UnixTime::ZERO);
+        let started_unix = view.unix_time.checked_sub(elapsed(started)).filter(|at| *at > UnixTime::ZERO);
         let timeline = Timeline::new(log, settings.recorder.as_deref(), started_unix);
         let report = DrillReport {
             cluster: view.name.clone(),
@@ -527,7 +526,7 @@ impl<'a> Runner<'a> {
         if self.session.latest().session.hosting == Hosting::Attached {
             return held;
         }
-        let wait = Operation::Wait { condition: Condition::Converged, timeout_us: STEADY_STATE_TIMEOUT.micros() };
+        let wait = Operation::Wait { condition: Condition::Converged, timeout: STEADY_STATE_TIMEOUT };
         match self.session.request(wait, None).await {
             Ok(Answer::Done(_)) => held,
             response => {

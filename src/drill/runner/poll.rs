@@ -11,6 +11,7 @@ use super::probes::RunningProbe;
 use super::sight::silent_for;
 use super::{Runner, elapsed};
 use crate::check::live::SafetyVerdict;
+use crate::drill::PACE;
 use crate::drill::report::measured::BlindSpot;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::report::{DrillReport, SafetyCoverage};
@@ -112,7 +113,7 @@ impl Runner<'_> {
         if !session.latest().is_polled() {
             return Ok(session.status(request_timeout).await);
         }
-        let since = RealTime::from_micros(session.latest().real_us) + COUNTERS_LAG;
+        let since = session.latest().real_now + COUNTERS_LAG;
         let before = Arc::clone(&self.before);
         self.poll_until(request_timeout, |view| is_fresh(view, &before, since)).await?;
         Ok(session.latest())
@@ -285,10 +286,10 @@ fn is_fresh(view: &ClusterView, before: &ClusterView, since: RealTime) -> bool {
     view.nodes.iter().filter(|node| node.is_running() && !node.is_stale()).all(|node| {
         let has_counters = before.node(node.id).and_then(counters_age).is_some();
         let age = if has_counters { counters_age(node) } else { Some(silent_for(node)) };
-        age.is_some_and(|age| since + age <= RealTime::from_micros(view.real_us))
+        age.is_some_and(|age| since + age <= view.real_now)
     })
 }
 
 fn counters_age(node: &NodeView) -> Option<Duration> {
-    node.vitals.polling.as_ref()?.counters_age_us.map(Duration::from_micros)
+    node.vitals.polling.as_ref()?.counters_age.map(|age| PACE.to_real(age))
 }

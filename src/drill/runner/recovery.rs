@@ -12,7 +12,6 @@ use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::verify::proof::{FaultClaim, Measurements, take_readings};
 use crate::drill::verify::watch::{ConditionStatus, ConditionWatch};
 use crate::model::Hosting;
-use crate::util::time::ClusterTime;
 use crate::util::units::duration;
 
 /// The duration of each measurement that checks whether a fault has healed. It exceeds the
@@ -180,7 +179,7 @@ impl Runner<'_> {
             early: take_readings(&early),
             late: take_readings(&late),
             duration: self.now().saturating_sub(early_at),
-            cluster_duration: ClusterTime::from_micros(late.now_us).since(ClusterTime::from_micros(early.now_us)),
+            cluster_duration: late.now.since(early.now),
             write_waits: self.stats.take_write_waits(),
             ..Measurements::default()
         };

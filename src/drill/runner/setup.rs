@@ -10,7 +10,6 @@ use crate::drill::PACE;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::model::{Access, ElectionRules, Hosting, Operation, Pace};
 use crate::session::Session;
-use crate::util::time::Span as _;
 
 /// After a prompt, the session's permission to change an attached cluster is renewed for this long.
 const REARM_DURATION: Duration = Duration::from_mins(15);
@@ -48,7 +47,7 @@ impl SessionSetup {
     pub(super) async fn rearm(&self, session: &Session, settings: &DrillSettings) {
         if self.manages_arming(session) {
             let reason = settings.reason.clone();
-            let arm = Operation::Arm { access: self.access, duration_us: REARM_DURATION.micros(), reason };
+            let arm = Operation::Arm { access: self.access, duration: REARM_DURATION, reason };
             let _ = session.request(arm, Some(settings.request_timeout)).await;
         }
     }

@@ -13,7 +13,7 @@ use crate::drill::report::measured::BlindSpot;
 use crate::drill::spec::election_timeout;
 use crate::drill::verify::evaluate::majority_leader;
 use crate::insight::{self, Presence};
-use crate::model::{ClusterView, Hosting, NodeView, STALE_US};
+use crate::model::{ClusterView, Hosting, NodeView, STALE_AGE};
 use crate::util::sync::lock;
 use crate::util::units::duration;
 
@@ -31,9 +31,7 @@ const FOLLOWED_TIMEOUTS: u32 = 3;
 
 /// Returns the time since the node last reported to the console.
 pub(super) fn silent_for(node: &NodeView) -> Duration {
-    node.connection
-        .as_ref()
-        .map_or(Duration::ZERO, |connection| connection.age_us.map_or(Duration::MAX, Duration::from_micros))
+    node.connection.as_ref().map_or(Duration::ZERO, |connection| connection.age.unwrap_or(Duration::MAX))
 }
 
 /// Returns the time since any node last reported to the console.
@@ -92,7 +90,7 @@ impl Sight {
     /// Returns how long all nodes must be silent for the contact to count as lost. Without clients
     /// they may be idle, and then they report less often.
     const fn max_silence(&self) -> Duration {
-        if self.has_clients { BlindSpot::LONG } else { Duration::from_micros(STALE_US) }
+        if self.has_clients { BlindSpot::LONG } else { STALE_AGE }
     }
 
     /// Updates the blind spots, and returns the events for the timeline.
@@ -123,9 +121,8 @@ impl Sight {
         if view.session.hosting != Hosting::Attached {
             return None;
         }
-        let has_stalled_leader = majority_leader(view).is_none_or(|leader| {
-            silent_for(leader) >= all_silent_for(view).saturating_add(Duration::from_micros(STALE_US))
-        });
+        let has_stalled_leader = majority_leader(view)
+            .is_none_or(|leader| silent_for(leader) >= all_silent_for(view).saturating_add(STALE_AGE));
         let may_forward = !self.has_clients && has_stalled_leader;
         let forwarding = if may_forward { FORWARDED_CALL } else { Duration::ZERO };
         if all_silent_for(view) >= self.max_silence() + forwarding {

@@ -41,7 +41,7 @@ impl StepStats {
     /// cluster time.
     pub(super) fn start(&mut self, at: Duration, view: &ClusterView) {
         self.started = at;
-        self.fault = highest_term(view).map(|term| (ClusterTime::from_micros(view.now_us), term));
+        self.fault = highest_term(view).map(|term| (view.now, term));
         self.campaign = None;
         self.elected = None;
         self.worst = None;
@@ -53,7 +53,7 @@ impl StepStats {
     }
 
     pub(super) fn observe_event(&mut self, event: &ClusterEvent) {
-        let at = ClusterTime::from_micros(event.at_us);
+        let at = event.at;
         let ClusterEventKind::Node { event, .. } = &event.kind else { return };
         let Some((began, term)) = self.fault else { return };
         if at < began {
@@ -73,7 +73,8 @@ impl StepStats {
     /// Saves the cluster summary if the current write stall is the longest so far.
     pub(super) fn observe_stall(&mut self, view: &ClusterView) {
         let verdict = insight::verdict(view);
-        let waited = verdict.for_us().map(ClusterDuration::from_micros).unwrap_or_default();
+        // A drill runs in real time, so the times of all verdicts can be compared.
+        let waited = verdict.displayed_us().map(ClusterDuration::from_micros).unwrap_or_default();
         // The later stages of an election end the stall, and say nothing about its cause.
         let is_worse = self.worst.as_ref().is_none_or(|(worst, _)| waited >= *worst && !insight::is_electing(view));
         if !verdict.is_healthy() && is_worse {
@@ -126,8 +127,8 @@ impl StepStats {
 
     /// Returns the longest outage that the session has recorded since the step's faults.
     pub(super) fn write_outage(&self, view: &ClusterView) -> Option<OutagePhases> {
-        let outages = view.history.outages_since(self.fault?.0.as_micros());
-        outages.map(|outage| outage.outage(view.now_us)).max_by_key(|outage| outage.duration_us)
+        let outages = view.history.outages_since(self.fault?.0);
+        outages.map(|outage| outage.outage(view.now)).max_by_key(|outage| outage.duration)
     }
 
     /// Returns the phases of the step's outage, if a new leader was elected.

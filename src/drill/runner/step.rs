@@ -25,7 +25,6 @@ use crate::model::policy::TTL_MS_MAX;
 use crate::model::{Answer, ClusterView, Hosting, MemberOperation, Operation, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::Reply;
-use crate::util::time::ClusterTime;
 use crate::util::units::exact_duration;
 
 /// The time within which a step's start condition must hold.
@@ -187,7 +186,7 @@ impl Runner<'_> {
         let (queue_during, was_busy) = self.stats.take_queue_samples();
         let measured = &mut run.measured;
         measured.late = take_readings(&late);
-        measured.cluster_duration = ClusterTime::from_micros(late.now_us).since(ClusterTime::from_micros(early.now_us));
+        measured.cluster_duration = late.now.since(early.now);
         measured.queues = [queue_before, queue_during];
         measured.was_busy = was_busy;
         measured.slowdown = self.slowdown();

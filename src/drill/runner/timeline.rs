@@ -10,7 +10,7 @@ use crate::raft::{NodeId, Term};
 use crate::recording::{Record, SessionRecorder};
 use crate::util::sync::lock;
 use crate::util::text::utc;
-use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
+use crate::util::time::{ClusterDuration, UnixTime};
 use crate::util::units::duration;
 
 /// A report has at most this many events and at most this many leader changes.
@@ -119,8 +119,8 @@ impl<'a> Timeline<'a> {
     /// Adds an operation to the recording, so that `export --script` can reproduce it.
     pub(super) fn record_operation(&self, at: Duration, text: &str, before: &ClusterView) {
         let line = format!("$ {text}: run by the drill");
-        let just_after = ClusterTime::from_micros(before.now_us) + ClusterDuration::from_micros(1);
-        self.record(at, || Record::Answer { at_us: just_after.as_micros(), line, is_ok: true, is_milestone: false });
+        let just_after = before.now + ClusterDuration::from_micros(1);
+        self.record(at, || Record::Answer { at: just_after, line, is_ok: true, is_milestone: false });
     }
 
     fn record(&self, at: Duration, record: impl FnOnce() -> Record) {

@@ -220,13 +220,11 @@ impl Show {
         if let Some(operation) = missing {
             // The view may not show the effect of the previous operation yet, so wait before
             // sending another.
-            let is_too_soon = self
-                .last_reset
-                .is_some_and(|last_reset| RealTime::from_micros(view.real_us) < last_reset + RESET_INTERVAL);
+            let is_too_soon = self.last_reset.is_some_and(|last_reset| view.real_now < last_reset + RESET_INTERVAL);
             if is_too_soon {
                 return None;
             }
-            self.last_reset = Some(RealTime::from_micros(view.real_us));
+            self.last_reset = Some(view.real_now);
             self.is_awaited = true;
             return Some(operation);
         }
@@ -269,7 +267,7 @@ impl Show {
                 return Some(self.set_paused(false));
             }
             let watches = step.until.iter().filter_map(|text| self.aliases.fill(text).ok()?.parse().ok());
-            let now = RealTime::from_micros(view.real_us).since_start();
+            let now = view.real_now.since_start();
             let watches = watches.map(|condition| ConditionWatch::new(condition, now)).collect();
             self.phase = Phase::Waiting(view.version, watches);
             return None;
@@ -507,5 +505,5 @@ impl Show {
 }
 
 fn scene_sample<'a>(view: &'a ClusterView, step: &'a StepContext) -> Sample<'a> {
-    Sample { at: RealTime::from_micros(view.real_us).since_start(), view, clients: None, step }
+    Sample { at: view.real_now.since_start(), view, clients: None, step }
 }

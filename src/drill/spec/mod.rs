@@ -118,7 +118,7 @@ fn healthy_cluster(nodes: &[NodeId]) -> ClusterView {
     let view = |id: &NodeId| {
         let mut node = NodeView::new(*id, RunState::Running, None);
         node.role = Some(if *id == nodes[0] { Role::Leader } else { Role::Follower });
-        node.vitals.election_timeout_us = Some(ClusterDuration::MAX.as_micros());
+        node.vitals.election_timeout = Some(ClusterDuration::MAX);
         node
     };
     let members = Configuration::new(nodes.iter().copied());
@@ -128,8 +128,7 @@ fn healthy_cluster(nodes: &[NodeId]) -> ClusterView {
 /// Returns the longest election timeout that any member reports, as the real time that it takes
 /// during a drill.
 pub(crate) fn election_timeout(view: &ClusterView) -> Option<Duration> {
-    let timeouts =
-        view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us.map(ClusterDuration::from_micros));
+    let timeouts = view.nodes.iter().filter_map(|node| node.vitals.election_timeout);
     Some(PACE.to_real(timeouts.max()?))
 }
 

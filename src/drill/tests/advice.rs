@@ -9,6 +9,7 @@ use crate::drill::report::{Advice, DrillReport, ForecastResult, Outage, StepFore
 use crate::drill::verify::watch::ConditionStatus;
 use crate::model::{ClockOffset, ClusterView, ConnectionInfo, DiskSpace, ProbeLoss, RunState};
 use crate::support::{golden, probes, views};
+use crate::util::time::{ClusterDuration, RealTime};
 
 type Case = (&'static str, fn(&mut ClusterView, &mut DrillReport));
 
@@ -30,11 +31,13 @@ fn outage(report: &mut DrillReport, phases_ms: [u64; 3], terms: u64) {
 
 /// For each advice rule, a change that triggers only that rule.
 const CASES: &[Case] = &[
-    ("slow-disk", |view, _| views::change(&mut view.nodes[1], |native| native.metrics.sync.p50_us = Some(60_000))),
+    ("slow-disk", |view, _| {
+        views::change(&mut view.nodes[1], |native| native.metrics.sync.p50 = Some(Duration::from_millis(60)))
+    }),
     ("full-disk", |view, _| {
         view.nodes[1].environment.disk = Some(DiskSpace { free_bytes: 3 << 30, total_bytes: 100 << 30 });
     }),
-    ("far-apart", |view, _| view.nodes[1].environment.links[0].round_trip_us = Some(80_000)),
+    ("far-apart", |view, _| view.nodes[1].environment.links[0].round_trip = Some(ClusterDuration::from_millis(80))),
     ("lossy-link", |view, _| view.nodes[1].environment.links[0].lost_from = ProbeLoss { lost: 4, total: 32 }),
     ("few-heartbeats", |view, _| views::change(&mut view.nodes[1], |native| native.heartbeat_ticks = 10)),
     ("wrong-clock", |view, _| {
@@ -46,8 +49,11 @@ const CASES: &[Case] = &[
     ("mixed-versions", |view, _| {
         for (number, node) in (0..).zip(&mut view.nodes) {
             let version = if number == 0 { "0.1.0" } else { "0.2.0" };
-            node.connection =
-                Some(ConnectionInfo { age_us: Some(0), version: version.into(), ..ConnectionInfo::default() });
+            node.connection = Some(ConnectionInfo {
+                age: Some(Duration::ZERO),
+                version: version.into(),
+                ..ConnectionInfo::default()
+            });
         }
     }),
     ("even-voters", |view, _| {
@@ -56,7 +62,7 @@ const CASES: &[Case] = &[
     }),
     ("no-spare-node", |view, _| {
         for node in &mut view.nodes[..2] {
-            node.run_state = RunState::Crashed { at_us: 1 };
+            node.run_state = RunState::Crashed { at: RealTime::from_micros(1) };
         }
     }),
     ("unproved-fault", |_, report| {

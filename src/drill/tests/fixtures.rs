@@ -14,6 +14,7 @@ use crate::drill::verify::ledger::{ClientTotals, LoadCurve, LoadSlot};
 use crate::drill::verify::proof::FaultProof;
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::model::OutagePhases;
+use crate::util::time::ClusterDuration;
 
 /// Returns a load curve with a brief outage.
 fn slots() -> Vec<LoadSlot> {
@@ -69,10 +70,10 @@ pub(super) fn step(verdict: DrillVerdict) -> StepReport {
         rate: Some(RequestRate { requested: 100, reached: 70 }),
         target_reads: None,
         write_outage: Some(OutagePhases {
-            duration_us: 465_000,
-            detect_us: Some(400_000),
-            elect_us: Some(50_000),
-            commit_us: Some(15_000),
+            duration: ClusterDuration::from_millis(465),
+            detect: Some(ClusterDuration::from_millis(400)),
+            elect: Some(ClusterDuration::from_millis(50)),
+            commit: Some(ClusterDuration::from_millis(15)),
         }),
         outage: Some(Outage {
             detect: Duration::from_millis(400),

@@ -6,7 +6,7 @@ use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, take_rea
 use crate::model::{ClusterView, ConnectionInfo, Dropped, PeerTraffic, ProbeCounts, RunState, Traffic, grammar};
 use crate::raft::{Epoch, NodeId};
 use crate::support::{probes, views};
-use crate::util::time::{ClusterDuration, ClusterTime, Span as _};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 /// Returns a three-node view in which n1 has received `count` messages from the leader n3.
 fn received(count: u64) -> ClusterView {
@@ -52,7 +52,7 @@ fn probed(counts: ProbeCounts, round_trip_us: u64) -> ClusterView {
     probes::probe(&mut view);
     for link in view.nodes.iter_mut().flat_map(|node| &mut node.environment.links) {
         link.counts = counts;
-        link.round_trip_us = Some(round_trip_us);
+        link.round_trip = Some(ClusterDuration::from_micros(round_trip_us));
     }
     view
 }
@@ -140,7 +140,7 @@ fn crash_fault_is_verified_only_if_node_went_down_and_restarted() {
         let mut view = received(0);
         views::change(&mut view.nodes[0], |native| native.status.epoch = Epoch(epoch));
         if down {
-            view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
+            view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
         }
         take_readings(&view)
     };
@@ -161,7 +161,7 @@ fn pause_fault_is_verified_only_if_node_stops_reporting() {
     let pause = |age: Duration| {
         proof("pause n1", |measured| {
             let mut view = received(0);
-            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(age.micros()), ..ConnectionInfo::default() });
+            view.nodes[0].connection = Some(ConnectionInfo { age: Some(age), ..ConnectionInfo::default() });
             measured.late = take_readings(&view);
         })
     };
@@ -187,7 +187,7 @@ fn link_fault_counts_as_healed_when_probes_recover() {
         let claim = FaultClaim::from_operation(&grammar::parse(fault).expect(fault), &[1, 2].map(NodeId)).expect(fault);
         let mut before = probed(ProbeCounts::default(), 1_000);
         for node in &mut before.nodes {
-            node.environment.links.iter_mut().for_each(|link| link.last_received_us = Some(node.reported_us));
+            node.environment.links.iter_mut().for_each(|link| link.last_received = Some(node.reported_at));
         }
         let early = probed(ProbeCounts::default(), 1_000);
         let late = probed(since, round_trip_us);
@@ -223,7 +223,7 @@ fn link_fault_counts_as_healed_when_probes_recover() {
 /// Returns a three-node view in which the first node's clock reads `clock`.
 fn with_clock(clock: ClusterTime) -> ClusterView {
     let mut view = views::healthy(3);
-    view.nodes[0].reported_us = clock.as_micros();
+    view.nodes[0].reported_at = clock;
     view
 }
 
@@ -287,7 +287,7 @@ fn crash_of_removed_node_is_verified_without_restart() {
     let down = |is_down: bool| {
         let mut view = views::healthy(3);
         if is_down {
-            view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
+            view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
         }
         take_readings(&view)
     };

@@ -245,7 +245,7 @@ mod sweeps {
         ];
         let heals = |operation: &Operation| match operation {
             Operation::Heal | Operation::HealLinks(_) => true,
-            Operation::SlowDisk { delay_us, .. } => *delay_us == 0,
+            Operation::SlowDisk { delay, .. } => delay.is_zero(),
             Operation::SkewClock { rate, .. } => *rate == ClockRate::NORMAL,
             _ => false,
         };

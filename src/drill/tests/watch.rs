@@ -7,6 +7,7 @@ use crate::drill::verify::ledger::ClientMetrics;
 use crate::drill::verify::watch::{ConditionStatus, ConditionWatch};
 use crate::model::RunState;
 use crate::support::views;
+use crate::util::time::RealTime;
 
 /// Evaluates a condition on one sample per second. `up` gives the number of live nodes in each.
 fn status(text: &str, up: &[u64]) -> ConditionStatus {
@@ -14,7 +15,7 @@ fn status(text: &str, up: &[u64]) -> ConditionStatus {
     for (second, up) in up.iter().enumerate() {
         let mut view = views::healthy(3);
         for node in view.nodes.iter_mut().rev().skip(*up as usize) {
-            node.run_state = RunState::Crashed { at_us: 1 };
+            node.run_state = RunState::Crashed { at: RealTime::from_micros(1) };
         }
         let clients = ClientMetrics::default();
         let step = StepContext::default();

@@ -204,9 +204,9 @@ struct ProbedLink {
 }
 
 fn probed(link: &LinkMeasurements, now: ClusterTime) -> ProbedLink {
-    let last_received = link.last_received_us.map(ClusterTime::from_micros);
+    let last_received = link.last_received;
     let is_alive = last_received.is_some_and(|at| now.since(at) < PROBE_DUE);
-    ProbedLink { counts: link.counts, round_trip: link.round_trip_us.map(ClusterDuration::from_micros), is_alive }
+    ProbedLink { counts: link.counts, round_trip: link.round_trip, is_alive }
 }
 
 /// Takes a reading of every node.
@@ -214,14 +214,13 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
     let reading = |node: &NodeView| {
         let traffic = node.native.as_ref().and_then(|native| native.traffic.as_ref());
         let polling = node.vitals.polling.as_ref();
-        let timeout = node.vitals.election_timeout_us.map_or(ClusterDuration::MAX, ClusterDuration::from_micros);
-        let misses_leader =
-            node.vitals.since_leader_us.map(ClusterDuration::from_micros).is_some_and(|since| since / 2 > timeout)
-                || matches!(insight::presence(view, node), Presence::Silent { .. });
+        let timeout = node.vitals.election_timeout.unwrap_or(ClusterDuration::MAX);
+        let misses_leader = node.vitals.since_leader.is_some_and(|since| since / 2 > timeout)
+            || matches!(insight::presence(view, node), Presence::Silent { .. });
         let messages = traffic.iter().flat_map(|traffic| &traffic.peers).map(|peer| (peer.id, peer.received));
         let bytes =
             node.vitals.traffic.iter().filter(|_| polling.is_some()).map(|link| (link.peer, link.received_bytes));
-        let clock = ClusterTime::from_micros(node.reported_us);
+        let clock = node.reported_at;
         let reading = Reading {
             is_leader: view.leader().is_some_and(|leader| leader.id == node.id),
             is_polled: polling.is_some(),
@@ -237,7 +236,7 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
             notes: node.native.as_ref().map(|native| native.notes.clone()).unwrap_or_default(),
             clock,
             commit: node.commit.map_or(0, |index| index.0),
-            age: node.connection.as_ref().and_then(|reach| reach.age_us.map(Duration::from_micros)),
+            age: node.connection.as_ref().and_then(|reach| reach.age),
             received: messages.chain(bytes).collect(),
             malformed: traffic.map_or(0, |traffic| traffic.malformed),
             probed: node.environment.links.iter().map(|link| (link.peer, probed(link, clock))).collect(),
@@ -283,8 +282,8 @@ impl FaultClaim {
             Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FAILED)),
             Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FULL)),
             Operation::Pause(target) => nodes(target).map(Self::Paused),
-            Operation::SlowDisk { node, delay_us } if !ClusterDuration::from_micros(*delay_us).is_zero() => {
-                nodes(node).map(|nodes| Self::SlowDisk(nodes, ClusterDuration::from_micros(*delay_us)))
+            Operation::SlowDisk { node, delay } if !delay.is_zero() => {
+                nodes(node).map(|nodes| Self::SlowDisk(nodes, *delay))
             }
             Operation::SkewClock { node, rate } if *rate != ClockRate::NORMAL => {
                 nodes(node).map(|nodes| Self::Clock(nodes, *rate))

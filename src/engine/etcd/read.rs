@@ -22,6 +22,7 @@ use crate::model::signal::{Reading, Value};
 use crate::model::{AlarmKind, Cause, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
+use crate::util::time::ClusterDuration;
 
 /// The election timeouts that etcd accepts, in milliseconds.
 const ELECTION_TIMEOUT_MS: std::ops::RangeInclusive<u64> = 5..=50_000;
@@ -266,7 +267,11 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
             "etcd_network_active_peers" if let Some((remote, active)) = peer("Remote") => {
                 reading.peers.insert(
                     remote,
-                    if active > 0 { PeerContact::Within(STREAM_TIMEOUT_US) } else { PeerContact::Lost },
+                    if active > 0 {
+                        PeerContact::Within(ClusterDuration::from_micros(STREAM_TIMEOUT_US))
+                    } else {
+                        PeerContact::Lost
+                    },
                 );
             }
             "etcd_disk_wal_fsync_duration_seconds_bucket" if syncs.buckets.len() < BUCKETS_MAX => {

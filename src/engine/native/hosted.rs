@@ -23,7 +23,6 @@ use crate::session::hub::{FaultDuration, HubConfig, RuleChoice};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
-use crate::util::time::ClusterTime;
 
 /// The configuration of a node that runs in this process.
 pub(super) struct LocalNodeConfig<'a> {
@@ -84,10 +83,9 @@ impl LocalNodeConfig<'_> {
 
 /// Converts the timestamps of link measurements from the shared cluster clock to a node's clock.
 pub(super) fn to_node_time(clock: &ClusterClock, probed: Vec<LinkMeasurements>) -> Vec<LinkMeasurements> {
-    let local_us = |at_us| clock.to_local(ClusterTime::from_micros(at_us)).as_micros();
     let one = |link: LinkMeasurements| LinkMeasurements {
-        due_since_us: local_us(link.due_since_us),
-        last_received_us: link.last_received_us.map(local_us),
+        due_since: clock.to_local(link.due_since),
+        last_received: link.last_received.map(|at| clock.to_local(at)),
         ..link
     };
     probed.into_iter().map(one).collect()

@@ -43,6 +43,7 @@ use crate::transport::mesh::{Mesh, QUEUE_CAPACITY};
 use crate::transport::net::BoxFuture;
 use crate::transport::timer::Timer;
 use crate::util::sync::lock;
+use crate::util::time::{ClusterDuration, RealTime};
 
 /// Marks an operation, such as rewinding, as unsupported because it requires a simulated cluster.
 pub(crate) const NOT_SIMULATED: Supported =
@@ -357,9 +358,9 @@ impl InProcessCluster {
         incarnation.stop(mode);
         task.service.spec.clock.set_frozen(false);
         task.is_stopping = true;
-        task.service.set_run_state(RunState::Crashed { at_us });
+        task.service.set_run_state(RunState::Crashed { at: RealTime::from_micros(at_us) });
         match mode {
-            Stop::Crash => task.service.journal_run_state(RunState::Crashed { at_us }),
+            Stop::Crash => task.service.journal_run_state(RunState::Crashed { at: RealTime::from_micros(at_us) }),
             Stop::Shutdown => task.service.journal_shutdown(),
         }
         // In a crash, an in-memory disk loses its unsynced writes, as a real disk can.
@@ -391,14 +392,14 @@ impl InProcessCluster {
     ///
     /// Speeding up the cluster shortens the election timeout in real time. The disk is too slow if
     /// 20 syncs no longer fit into that timeout.
-    fn slow_sync_us(&self, pace: Pace) -> Option<u64> {
+    fn slow_sync(&self, pace: Pace) -> Option<Duration> {
         if pace.cluster <= pace.real {
             return None;
         }
         let reports = self.nodes.values().filter_map(|task| task.service.report());
-        let sync_us = reports.filter_map(|report| report.metrics.sync.p99_us).max()?;
-        let election_us = 150_000 * u64::from(pace.real) / u64::from(pace.cluster);
-        (election_us < 20 * sync_us).then_some(sync_us)
+        let sync = reports.filter_map(|report| report.metrics.sync.p99).max()?;
+        let election = pace.to_real(ClusterDuration::from_millis(150));
+        (election < 20 * sync).then_some(sync)
     }
 }
 
@@ -630,9 +631,10 @@ impl ClockControl for InProcessCluster {
 
     fn set_pace(&mut self, pace: Pace) -> Result<(), String> {
         check_pace(pace)?;
-        if let Some(sync_us) = self.slow_sync_us(pace) {
+        if let Some(sync) = self.slow_sync(pace) {
             return Err(format!(
-                "at {pace} an election timeout would be shorter than 20 syncs of the disk, whose p99 is {sync_us} µs"
+                "at {pace} an election timeout would be shorter than 20 syncs of the disk, whose p99 is {} µs",
+                sync.as_micros()
             ));
         }
         self.clock.set_pace(pace.cluster, pace.real);

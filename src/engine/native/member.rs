@@ -19,6 +19,7 @@ use crate::session::member::{
 use crate::transport::cluster_id;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
+use crate::util::time::{ClusterTime, whole_micros};
 
 /// The maximum number of events that are read from a connection at a time.
 const EVENT_BATCH_SIZE: usize = 1_024;
@@ -135,7 +136,7 @@ fn member_state(state: &NodeState) -> MemberState {
             report
         }),
         native: state.own.clone(),
-        now_us: state.now_us,
+        now: ClusterTime::from_micros(state.now_us),
         faults: state.faults.clone(),
         links: state.links.clone(),
         alarms: alarms.collect(),
@@ -159,7 +160,7 @@ impl NodeHandle for Native {
             last_seen_at: snapshot.last_seen_at,
             current_at: snapshot.current_at,
             is_remote: snapshot.is_remote,
-            round_trip_us: snapshot.round_trip.map(|time| time.as_micros() as u64),
+            round_trip: snapshot.round_trip.map(whole_micros),
             bytes: snapshot.bytes_in.saturating_add(snapshot.bytes_out),
         }
     }

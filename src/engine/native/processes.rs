@@ -37,6 +37,7 @@ use crate::storage::fjall::node_dir;
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::{BoxFuture, Tcp};
 use crate::util::durable;
+use crate::util::time::RealTime;
 
 /// The capabilities of a cluster of child processes, whose pace is fixed at startup.
 pub const CAPABILITIES: Capabilities = Capabilities {
@@ -429,10 +430,10 @@ impl ProcessCluster {
         let halt_reason = if was_removed { Some(HaltReason::Removed) } else { code.and_then(halt_reason) };
         let is_intentional = process.is_halt_expected || was_removed;
         process.ended = Some(match (process.killed_at_us, halt_reason) {
-            (Some(at_us), _) => RunState::Crashed { at_us },
+            (Some(at_us), _) => RunState::Crashed { at: RealTime::from_micros(at_us) },
             (None, Some(_)) if !stderr.is_empty() => RunState::Halted { reason: stderr },
             (None, Some(_)) => RunState::Halted { reason: description.clone() },
-            (None, None) => RunState::Crashed { at_us: now_us },
+            (None, None) => RunState::Crashed { at: RealTime::from_micros(now_us) },
         });
         if process.killed_at_us.is_none() && !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
             self.worst_halt = halt_reason.or(self.worst_halt);
@@ -574,7 +575,7 @@ impl ProcessStatus for ProcessCluster {
             return process.ended.clone();
         }
         if let Some(at_us) = process.killed_at_us {
-            return Some(RunState::Crashed { at_us });
+            return Some(RunState::Crashed { at: RealTime::from_micros(at_us) });
         }
         if process.paused {
             return Some(RunState::Paused);

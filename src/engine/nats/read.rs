@@ -12,6 +12,7 @@ use crate::engine::polled::reading::{ClusterAlarm, ListedFollower, ListedMember,
 use crate::model::{AlarmKind, Cause, PeerContact};
 use crate::raft::Role;
 use crate::util::text::clip;
+use crate::util::time::ClusterDuration;
 
 /// The reply of `/raftz`: groups by account and by their internal name. They are boxed because even
 /// the smallest map allocates room for eleven values.
@@ -216,7 +217,11 @@ impl RaftzGroup {
                 PeerContact::Lost
             } else {
                 let age_us = *position.peer_contact_us.get(id)?;
-                if age_us > 2 * ELECTION_TIMEOUT_US { PeerContact::Lost } else { PeerContact::Within(age_us) }
+                if age_us > 2 * ELECTION_TIMEOUT_US {
+                    PeerContact::Lost
+                } else {
+                    PeerContact::Within(ClusterDuration::from_micros(age_us))
+                }
             };
             Some((id.clone(), contact))
         };

@@ -12,7 +12,9 @@ use tokio::time::Instant;
 
 use crate::engine::polled::json::go_duration;
 use crate::engine::polled::progress::ReportedProgress;
+use crate::model::Pace;
 use crate::model::PeerContact;
+use crate::util::time::ClusterDuration;
 
 /// How old a value from autopilot can be when the console first sees it. Autopilot polls the
 /// servers every 2 s, and the console polls autopilot every second.
@@ -56,11 +58,11 @@ impl Autopilot {
             let reported = go_duration(last_contact).map(Duration::from_micros);
             let age = sample.since.elapsed() + reported.unwrap_or_default();
             let contact = if server["Leader"] == true {
-                PeerContact::Within(0)
+                PeerContact::Within(ClusterDuration::ZERO)
             } else if age > LOST_AFTER || matches!(server["SerfStatus"].as_str(), Some("failed" | "left")) {
                 PeerContact::Lost
             } else if sample.has_changed && reported.is_some() {
-                PeerContact::Within((age + REPORT_AGE).as_micros() as u64)
+                PeerContact::Within(Pace::REAL.to_cluster(age + REPORT_AGE))
             } else {
                 PeerContact::Pending
             };

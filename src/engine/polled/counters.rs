@@ -1,10 +1,12 @@
 //! Derives link activity and disk sync latency from successive counter samples of one process.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use super::reading::{CounterSample, SyncHistogram};
 use crate::model::{Latency, LinkTraffic};
 use crate::raft::NodeId;
+use crate::util::time::ClusterDuration;
 
 /// Traffic above this rate shows that a link carries Raft messages and not just keepalives.
 /// Keepalives take about 30 bytes per second, while even an idle leader sends about 500.
@@ -117,9 +119,9 @@ impl Counters {
             peer,
             received_bytes: link.received,
             sent_bytes: link.sent,
-            silent_us: self.last_us - link.unchanged_since_us,
-            received_within_us: link.rose_after_us.map(|at_us| now_us.saturating_sub(at_us)),
-            sending_us: self.last_us - link.sending_since_us,
+            silence: ClusterDuration::from_micros(self.last_us - link.unchanged_since_us),
+            received_within: link.rose_after_us.map(|at_us| ClusterDuration::from_micros(now_us.saturating_sub(at_us))),
+            sending_for: ClusterDuration::from_micros(self.last_us - link.sending_since_us),
         })
     }
 
@@ -130,10 +132,10 @@ impl Counters {
         self.last_us.checked_sub(self.syncs_unchanged_since_us.max(since_us)).filter(|us| *us > 0)
     }
 
-    pub(super) fn sync_latency(&self) -> Latency {
+    pub(super) fn sync_latency(&self) -> Latency<Duration> {
         let window = self.syncs.front().zip(self.syncs.back()).and_then(|(old, new)| difference(&old.1, &new.1));
         let at = |fraction| window.as_ref().and_then(|window| percentile(window, fraction));
-        Latency { p50_us: at(0.5), p99_us: at(0.99) }
+        Latency { p50: at(0.5).map(Duration::from_micros), p99: at(0.99).map(Duration::from_micros) }
     }
 
     pub(super) fn recent_sync_us(&self) -> Option<u64> {

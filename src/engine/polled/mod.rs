@@ -36,13 +36,15 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::model::Pace;
 use crate::model::exchange::{ConnectionState, NodeEvent};
-use crate::model::timing::{FAST_POLL, FAST_POLL_PERIOD, SECOND_LOOK_US, SUSPECT_POLL, Timeouts};
+use crate::model::timing::{FAST_POLL, FAST_POLL_PERIOD, SECOND_LOOK, SUSPECT_POLL, Timeouts};
 use crate::model::{ClusterEvent, ClusterEventKind};
 use crate::raft::Role;
 use crate::session::member::{Dial, MemberSnapshot, NodeHandle};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
+use crate::util::time::{ClusterDuration, ClusterTime};
 use directory::Directory;
 use outage::Outage;
 use reading::{SourceError, SourceReading};
@@ -59,7 +61,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(400);
 
 /// Each member is watched closely for this long at first, so that a command can check its speed.
-const FIRST_LOOK: Duration = Duration::from_micros(crate::model::timing::FIRST_LOOK_US);
+const FIRST_LOOK: Duration = Duration::from_micros(crate::model::timing::FIRST_LOOK.as_micros());
 
 /// How long one request to watch closely lasts.
 const CLOSE_WATCH: Duration = Duration::from_secs(3);
@@ -156,7 +158,7 @@ pub fn dial(
             last_seen_at: None,
             current_at: None,
             is_remote: true,
-            round_trip_us: None,
+            round_trip: None,
             bytes: 0,
         };
         let track = MemberTracker::new(spec.clone(), sources.iter().map(|source| source.spec()));
@@ -252,7 +254,7 @@ impl Member {
         let inner = lock(&self.inner);
         let mut interval = source.interval();
         if inner.track.has_doubt(index) || inner.track.lacks_result(index) {
-            interval = interval.min(Duration::from_micros(SECOND_LOOK_US) / 2);
+            interval = interval.min(Pace::REAL.to_real(SECOND_LOOK) / 2);
         }
         let is_close = Instant::now() < alert.close_until;
         if let Some(close) = source.close_interval().filter(|_| is_close || began < self.opened + FIRST_LOOK) {
@@ -260,7 +262,8 @@ impl Member {
         }
         let election_timeout_us = inner.track.election_timeout_us();
         drop(inner);
-        let timeouts = |timeouts: Timeouts| Duration::from_micros(timeouts.of(election_timeout_us));
+        let timeouts =
+            |timeouts: Timeouts| Pace::REAL.to_real(timeouts.of(ClusterDuration::from_micros(election_timeout_us)));
         let is_recent = began < alert.changed_at + timeouts(FAST_POLL_PERIOD);
         match source.spec().role {
             // Poll all members at the same instants, so that their log indices can be compared.
@@ -339,7 +342,7 @@ impl NodeHandle for Polled {
                 snapshot.state = Some(Arc::new(state));
                 snapshot.current_at = Some(cluster.instant(began_us));
                 snapshot.last_seen_at = Some(cluster.instant(ended_us));
-                snapshot.round_trip_us = Some(ended_us - began_us);
+                snapshot.round_trip = Some(Duration::from_micros(ended_us - began_us));
             }
             (Contact::Lost(SourceError { failure, message: reason, .. }), _) => {
                 let since = if let ConnectionState::Lost { since, .. } = snapshot.connection { since } else { now };
@@ -356,8 +359,11 @@ impl NodeHandle for Polled {
         let mut inner = lock(&self.member.inner);
         let changes = inner.track.take_changes();
         let Some(node) = inner.snapshot.identity.as_ref().map(|identity| identity.node) else { return Vec::new() };
-        let event =
-            |(at_us, change)| ClusterEvent { number: 0, at_us, kind: ClusterEventKind::Polled { node, change } };
+        let event = |(at_us, change)| ClusterEvent {
+            number: 0,
+            at: ClusterTime::from_micros(at_us),
+            kind: ClusterEventKind::Polled { node, change },
+        };
         let mut events: Vec<_> = changes.into_iter().map(event).map(NodeEvent::Event).collect();
         let now_us = self.member.cluster.us(Instant::now());
         events.push(NodeEvent::Readings(inner.track.take_readings(&self.member.address, now_us)));

@@ -2,12 +2,14 @@
 //! needed.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::directory::Directory;
 use super::reading::{ListedMember, SourceError, SourceReading};
 use super::track::{MemberTracker, SourceRole, SourceSpec, TrackerConfig};
 use crate::model::{ClusterView, ConnectionInfo, IndirectEvidence, NodeView, Pace, RunState};
 use crate::raft::Role;
+use crate::util::time::RealTime;
 
 const SOURCE: SourceSpec = SourceSpec { name: "snapshot", provides: "the position", role: SourceRole::Position };
 
@@ -32,7 +34,7 @@ pub(crate) fn view(
         let mut report = state.report.unwrap_or_default();
         view.members = report.configuration.take().unwrap_or(view.members);
         view.alarms.extend(state.alarms);
-        let connection = Some(ConnectionInfo { age_us: Some(0), ..ConnectionInfo::default() });
+        let connection = Some(ConnectionInfo { age: Some(Duration::ZERO), ..ConnectionInfo::default() });
         view.nodes.push(NodeView { connection, ..NodeView::from_report(state.id, state.run_state, report) });
     }
     for member in &members {
@@ -46,7 +48,7 @@ pub(crate) fn view(
         let connection = Some(ConnectionInfo { failure, indirect, ..ConnectionInfo::default() });
         view.nodes.push(NodeView {
             connection,
-            ..NodeView::new(id, RunState::Unreachable { since_us: 0, reason: message }, None)
+            ..NodeView::new(id, RunState::Unreachable { since: RealTime::ZERO, reason: message }, None)
         });
     }
     let mut labels: BTreeMap<_, _> = members.iter().filter_map(|member| directory.label(&member.id)).collect();

@@ -25,6 +25,7 @@ use crate::model::{Cause, ConnectFailure, PeerContact};
 use crate::transport::address;
 use crate::transport::resolve::resolve;
 use crate::util::sync::lock;
+use crate::util::time::ClusterDuration;
 
 /// The member list is read rarely, because the calls appear in Vault's audit log.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -166,7 +167,7 @@ impl List {
             if age_us > 2 * HEARTBEAT_US {
                 PeerContact::Lost
             } else {
-                PeerContact::Within(age_us + AUTOPILOT_INTERVAL_US + since_us)
+                PeerContact::Within(ClusterDuration::from_micros(age_us + AUTOPILOT_INTERVAL_US + since_us))
             }
         };
         self.ages_us.iter().map(|(id, age_us)| (id.clone(), contact(*age_us))).collect()

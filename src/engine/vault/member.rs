@@ -21,6 +21,7 @@ use crate::model::{Cause, ConnectFailure, PeerContact};
 use crate::raft::Role;
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
+use crate::util::time::ClusterDuration;
 
 /// How long a member's report that it is active remains valid. During this time, it is assumed to
 /// be the standbys' leader.
@@ -172,9 +173,14 @@ impl Member {
             && let Some((active, age_us)) = position.leader.clone().zip(position.leader_silent_us)
         {
             position.has_lease = true;
-            reading
-                .peers
-                .insert(active, if has_forwarding_failed { PeerContact::Pending } else { PeerContact::Within(age_us) });
+            reading.peers.insert(
+                active,
+                if has_forwarding_failed {
+                    PeerContact::Pending
+                } else {
+                    PeerContact::Within(ClusterDuration::from_micros(age_us))
+                },
+            );
         }
         SourceReading {
             warning: Some(if has_several {

@@ -27,7 +27,7 @@ impl Evidence<'_> {
                 // Such reads fail in every election.
                 Some(Cause::ReadsFail) if node.leader.is_none() => {}
                 // Slow syncs make slow commits, and the user's threshold accepts these syncs.
-                Some(Cause::SlowCommits) if self.slow_median_us(node).is_some() && self.slow_syncs(node).is_none() => {}
+                Some(Cause::SlowCommits) if self.slow_median(node).is_some() && self.slow_syncs(node).is_none() => {}
                 Some(cause) if !causes.contains(&cause) => causes.push(cause),
                 _ => {}
             }

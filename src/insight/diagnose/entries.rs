@@ -71,7 +71,7 @@ impl Evidence<'_> {
         let reaches = |voter: NodeId| {
             voter == leader.id
                 || (self.counts_toward_quorum(leader, voter)
-                    && self.silence_us(voter).is_none_or(|us| us <= self.max_election_timeout_us))
+                    && self.silence(voter).is_none_or(|silence| silence <= self.max_election_timeout))
         };
         if view.knows_voters() && !view.members.is_majority(reaches) {
             if view.nodes.iter().all(|node| !self.reaches_majority(node)) {
@@ -156,7 +156,7 @@ impl Evidence<'_> {
             [(from, to)] => Some(self.broken_link_problem(from, to)),
             _ => Some(NodeProblem::Isolated { leader: leader.id }),
         };
-        if let Presence::Silent { for_us } = self.presence(member) {
+        if let Presence::Silent { lasted } = self.presence(member) {
             // Prefer a specific cause of the silence, such as a stalled disk that the node reports.
             let excluded = || self.exclusion_problem(node);
             let cause = self
@@ -166,15 +166,15 @@ impl Evidence<'_> {
                 .or_else(excluded)
                 .or(of_network);
             // The leader's heartbeats can wait behind the data that the member is copying.
-            let received_us = member.traffic_with(leader.id).and_then(|link| link.received_within_us);
-            let is_receiving = received_us.is_some_and(|us| us <= self.max_election_timeout_us);
+            let received = member.traffic_with(leader.id).and_then(|link| link.received_within);
+            let is_receiving = received.is_some_and(|within| within <= self.max_election_timeout);
             if cause.is_none() && is_receiving && self.is_copying_from_leader(member) {
                 return Some(NodeProblem::Reported(Cause::CatchingUp));
             }
             return Some(
                 cause
-                    .or_else(|| unreachable_problem(member, Some(for_us)))
-                    .unwrap_or(NodeProblem::Silent { duration_us: for_us }),
+                    .or_else(|| unreachable_problem(member, Some(lasted)))
+                    .unwrap_or(NodeProblem::Silent { duration: lasted }),
             );
         }
         // A polled member that has no leader still sends vote requests, so the silence check above
@@ -213,7 +213,7 @@ impl Evidence<'_> {
             Some(one) if one.in_flight.is_some_and(|(messages, _)| messages > 0) && one.next_index <= Some(wanted) => {
                 NodeProblem::WindowFull { entries }
             }
-            _ => NodeProblem::Behind { entries, remaining_us: self.catches_up_in_us(node, entries) },
+            _ => NodeProblem::Behind { entries, remaining: self.catches_up_in(node, entries) },
         }))
     }
 }

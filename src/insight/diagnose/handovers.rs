@@ -7,9 +7,10 @@ use crate::model::ClusterEventKind;
 use crate::model::journal::SHUTDOWN_NOTE;
 use crate::raft::event::StepDownReason;
 use crate::raft::{EventKind, NodeId, Term};
+use crate::util::time::ClusterDuration;
 
 /// A node that is asked to stop does so within this time after it has handed over.
-const SHUTDOWN_US_MAX: u64 = 1_000_000;
+const SHUTDOWN_TIME_MAX: ClusterDuration = ClusterDuration::from_secs(1);
 
 impl Evidence<'_> {
     /// Returns how the previous leader made way for that of `term`, if the events show that it did.
@@ -21,17 +22,17 @@ impl Evidence<'_> {
         let adjacent = previous.filter(|(led, _)| led.next() == term).map(|(_, election)| election.leader);
         let observed = adjacent.filter(|_| self.view.history.transfers.contains(&term));
         if let Some(from) = self.transferred_by(term, elected.leader).or(observed) {
-            let has_stopped = self.shutdowns_ago_us(from).any(|us| us.abs_diff(elected.ago_us) < SHUTDOWN_US_MAX);
+            let has_stopped = self.shutdowns_ago(from).any(|ago| ago.abs_diff(elected.ago) < SHUTDOWN_TIME_MAX);
             let kind = if has_stopped { HandoverKind::BeforeShutdown } else { HandoverKind::Transfer };
             return Some(Handover { term, from, to: elected.leader, kind });
         }
         let (led, previous) = previous?;
         let from = previous.leader;
-        let stopped_ago_us = self.shutdowns_ago_us(from).find(|us| (elected.ago_us..previous.ago_us).contains(us))?;
+        let stopped_ago = self.shutdowns_ago(from).find(|ago| (elected.ago..previous.ago).contains(ago))?;
         // It was still the leader only if neither a step down nor a restart came first.
-        let had_ended = self.journal().any(|(node, event, ago_us)| {
+        let had_ended = self.journal().any(|(node, event, ago)| {
             let is_end = matches!(event.kind, EventKind::SteppedDown { .. } | EventKind::Started { .. });
-            node == from && is_end && event.term >= *led && ago_us > stopped_ago_us
+            node == from && is_end && event.term >= *led && ago > stopped_ago
         });
         (!had_ended).then_some(Handover { term, from, to: elected.leader, kind: HandoverKind::Shutdown })
     }
@@ -53,10 +54,10 @@ impl Evidence<'_> {
     }
 
     /// Returns how long ago each requested shutdown of a node was, oldest first.
-    fn shutdowns_ago_us(&self, id: NodeId) -> impl Iterator<Item = u64> {
+    fn shutdowns_ago(&self, id: NodeId) -> impl Iterator<Item = ClusterDuration> {
         self.view.history.journals.events.iter().filter_map(move |earlier| match &earlier.event.kind {
             ClusterEventKind::Note { node, note } if *node == id && note == SHUTDOWN_NOTE => {
-                Some(earlier.before_start_us.saturating_add(self.view.now_us))
+                Some(earlier.ago(self.view.now))
             }
             _ => None,
         })

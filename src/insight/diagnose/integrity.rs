@@ -43,7 +43,7 @@ impl Evidence<'_> {
     /// with this cluster's leader. In that case the console just has the wrong address for it.
     pub(crate) fn is_in_other_cluster(&self, node: NodeId) -> bool {
         self.has_alarm(node, &AlarmKind::OtherCluster { is_member: true })
-            && self.silence_us(node).is_none_or(|us| us > self.max_election_timeout_us / 2)
+            && self.silence(node).is_none_or(|silence| silence > self.max_election_timeout / 2)
     }
 
     /// Whether `node` may have formed its own cluster after its peers rejected its data directory.

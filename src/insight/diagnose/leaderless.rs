@@ -85,14 +85,14 @@ impl Evidence<'_> {
     /// Counts the elections since the cluster last had a leader. A node that has been without one
     /// for much longer was cut off, so its campaigns say nothing about the others.
     fn failed_elections(&self) -> u32 {
-        let limit_us = self.since_leader_us().map(|us| us.saturating_add(self.max_election_timeout_us));
-        let involved = self.recent().filter(|(node, _)| node.vitals.since_leader_us <= limit_us);
+        let limit = self.since_leader().map(|since| since + self.max_election_timeout);
+        let involved = self.recent().filter(|(node, _)| node.vitals.since_leader <= limit);
         involved.map(|(_, recent)| recent.campaigns).max().unwrap_or(0)
     }
 
     /// Whether the cluster has had no leader for more than two election timeouts.
     pub(super) fn is_overdue(&self) -> bool {
-        self.since_leader_us().is_some_and(|since_us| since_us > self.timeouts_us(LEADERLESS_STALL))
+        self.since_leader().is_some_and(|since| since > self.timeouts(LEADERLESS_STALL))
     }
 
     fn recent(&self) -> impl Iterator<Item = (&NodeView, &RecentActivity)> {
@@ -268,18 +268,16 @@ impl Evidence<'_> {
     fn explain_leaders_step_down(&self) -> Option<Reason> {
         let mut lost = self.lost_terms();
         let elections = self.elections();
-        let elected_ago_us = |term: Term| match &self.view.history.recorded {
-            Some(recorded) => recorded
-                .elections
-                .iter()
-                .find(|(won, _)| *won == term)
-                .map(|(_, us)| self.view.now_us.saturating_sub(*us)),
-            None => elections.get(&term).map(|won| won.ago_us),
+        let elected_ago = |term: Term| match &self.view.history.recorded {
+            Some(recorded) => {
+                recorded.elections.iter().find(|(won, _)| *won == term).map(|(_, at)| self.view.now.since(*at))
+            }
+            None => elections.get(&term).map(|won| won.ago),
         };
         // Count only leaders that stepped down soon after their election. One that was elected long
         // ago had a stable term.
         lost.retain(|(term, ..)| {
-            elected_ago_us(*term).is_none_or(|us| us < CONSECUTIVE_WINDOW_TIMEOUTS * self.max_election_timeout_us)
+            elected_ago(*term).is_none_or(|ago| ago < CONSECUTIVE_WINDOW_TIMEOUTS * self.max_election_timeout)
         });
         let (term, leader, cause) = *lost.first()?;
         let problems = self.step_down_causes(cause);

@@ -4,23 +4,25 @@
 //! and no fault is injected. A link without measurements is unknown.
 
 use super::reason::{NodeProblem, Reason};
-use crate::insight::evidence::{Evidence, age_us, is_confirmed_by_peers};
+use crate::insight::evidence::{Evidence, is_confirmed_by_peers, report_age};
+use crate::model::Pace;
 use crate::model::timing::BLOCKED_LINK;
 use crate::model::{
     ActiveFault, AlarmKind, Cause, ClusterView, Hosting, LinkMeasurements, NodeView, ProbeLoss, RunState,
 };
 use crate::raft::{NodeId, Role};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// A link counts as closed if no probe arrives for this long, in cluster time. Probes are sent
 /// every second, so four in a row have then been lost.
-const SILENT_US: u64 = 4_500_000;
+const SILENCE_MAX: ClusterDuration = ClusterDuration::from_millis(4_500);
 
 /// A live node's probe reaches its peers within this time, because probes are sent every second.
-const PROBED_WITHIN_US: u64 = 1_500_000;
+const PROBED_WITHIN: ClusterDuration = ClusterDuration::from_millis(1_500);
 
 /// A live node's traffic appears in its peers' byte counters within this time. It allows for up to
 /// five seconds between readings of the counters.
-const COUNTED_WITHIN_US: u64 = 11_000_000;
+const COUNTED_WITHIN: ClusterDuration = ClusterDuration::from_secs(11);
 
 /// A node counts as newly started until it has sent this many probes.
 const PROBES_MIN: u8 = 5;
@@ -37,7 +39,7 @@ pub(crate) enum Reachability {
     /// No messages arrive.
     Closed {
         /// The cluster time since the last message arrived.
-        for_us: u64,
+        lasted: ClusterDuration,
     },
 }
 
@@ -52,7 +54,7 @@ impl Reachability {
 pub(crate) struct MeasuredLink {
     pub reachability: Reachability,
     /// The round-trip time, in cluster time.
-    pub round_trip_us: Option<u64>,
+    pub round_trip: Option<ClusterDuration>,
     /// Whether the link drops all messages although no fault is injected.
     pub is_broken: bool,
 }
@@ -60,18 +62,18 @@ pub(crate) struct MeasuredLink {
 /// Returns the state of the link from one node to another.
 pub(crate) fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink {
     let evidence = Evidence::of(view);
-    let round_trip_us = [(from, to), (to, from)].into_iter().find_map(|(one, other)| {
-        let (probed, now_us) = evidence.link_measurements(view.node(one)?, other)?;
-        let silent_for_us = now_us.saturating_sub(probed.last_received_us?);
-        probed.round_trip_us.filter(|_| silent_for_us < SILENT_US)
+    let round_trip = [(from, to), (to, from)].into_iter().find_map(|(one, other)| {
+        let (probed, now) = evidence.link_measurements(view.node(one)?, other)?;
+        let silence = now.since(probed.last_received?);
+        probed.round_trip.filter(|_| silence < SILENCE_MAX)
     });
     let is_broken = evidence.is_broken(from, to);
     // A fault that has since been healed explains the probes that were lost, which are sent once per
     // second. Only the console that started the cluster knows all faults.
-    let was_healed_within = |us: u64| {
+    let was_healed_within = |window: ClusterDuration| {
         view.session.hosting != Hosting::Attached
             && view.rules_on(from, to).next().is_none()
-            && view.history.faults.iter().any(|fault| fault.ended_us > Some(view.now_us.saturating_sub(us)))
+            && view.history.faults.iter().any(|fault| fault.ended > Some(view.now.saturating_sub(window)))
     };
     let is_running = |id| view.node(id).is_some_and(NodeView::is_running);
     let is_in_memory = view.session.hosting == Hosting::InProcess
@@ -84,13 +86,15 @@ pub(crate) fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink
         Reachability::Unknown | Reachability::Closed { .. } if is_in_memory && !is_broken => {
             Reachability::Open { lost: ProbeLoss::default() }
         }
-        Reachability::Closed { .. } if !is_broken && was_healed_within(SILENT_US) => Reachability::Unknown,
-        Reachability::Open { lost } if lost.lost > 0 && was_healed_within(u64::from(lost.total) * 1_000_000) => {
+        Reachability::Closed { .. } if !is_broken && was_healed_within(SILENCE_MAX) => Reachability::Unknown,
+        Reachability::Open { lost }
+            if lost.lost > 0 && was_healed_within(ClusterDuration::from_secs(lost.total.into())) =>
+        {
             Reachability::Open { lost: ProbeLoss::default() }
         }
         measured => measured,
     };
-    MeasuredLink { reachability, round_trip_us: round_trip_us.filter(|_| view.are_connected(from, to)), is_broken }
+    MeasuredLink { reachability, round_trip: round_trip.filter(|_| view.are_connected(from, to)), is_broken }
 }
 
 /// Groups the live nodes into connected components. More than one group indicates a partition.
@@ -116,18 +120,18 @@ pub(crate) fn connected_groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
 impl Evidence<'_> {
     /// Returns a node's measurements of its link to `peer`, and the current time on that node's
     /// clock.
-    fn link_measurements<'b>(&self, node: &'b NodeView, peer: NodeId) -> Option<(&'b LinkMeasurements, u64)> {
+    fn link_measurements<'b>(&self, node: &'b NodeView, peer: NodeId) -> Option<(&'b LinkMeasurements, ClusterTime)> {
         let probed = node.environment.links.iter().find(|link| link.peer == peer)?;
-        self.is_reporting(node).then(|| (probed, node.reported_us.saturating_add(self.report_lag_cluster_us(node))))
+        self.is_reporting(node).then(|| (probed, node.reported_at + self.report_lag(node)))
     }
 
     /// Whether a node is alive, according to its own report or to a peer other than `except`.
     fn is_alive(&self, node: &NodeView, except: NodeId) -> bool {
         let has_contact = |other: &NodeView| {
-            let silent_for_us = self
+            let silence = self
                 .link_measurements(other, node.id)
-                .and_then(|(measured, now_us)| Some(now_us - measured.last_received_us?.min(now_us)));
-            other.id != except && silent_for_us.is_some_and(|us| us < SILENT_US)
+                .and_then(|(measured, now)| Some(now.since(measured.last_received?)));
+            other.id != except && silence.is_some_and(|silence| silence < SILENCE_MAX)
         };
         !self.presence(node).is_gone() && (self.is_reporting(node) || self.view.nodes.iter().any(has_contact))
     }
@@ -135,31 +139,31 @@ impl Evidence<'_> {
     /// Whether a peer has had recent contact with `node`. Contact from before the console lost the
     /// node may be from before a crash, so it does not count.
     pub(crate) fn has_peer_contact(&self, node: &NodeView) -> bool {
-        let lost_ago_us = match node.run_state {
-            RunState::Unreachable { since_us, .. } => self.view.real_us.saturating_sub(since_us),
-            _ => u64::MAX,
+        let lost_ago = match node.run_state {
+            RunState::Unreachable { since, .. } => Pace::REAL.to_cluster(self.view.real_now.since(since)),
+            _ => ClusterDuration::MAX,
         };
         // etcd still reports a frozen peer as active, so believe a leader that receives nothing from it.
-        let is_silent = self.silence_us(node.id).is_some_and(|us| us > self.max_election_timeout_us);
-        if !is_silent && is_confirmed_by_peers(node, lost_ago_us) {
+        let is_silent = self.silence(node.id).is_some_and(|silence| silence > self.max_election_timeout);
+        if !is_silent && is_confirmed_by_peers(node, lost_ago) {
             return true;
         }
         // Right after the loss, the next probe is not due yet, so the last one still counts.
-        let probe_limit_us = lost_ago_us.clamp(PROBED_WITHIN_US, SILENT_US);
+        let probe_limit = lost_ago.clamp(PROBED_WITHIN, SILENCE_MAX);
         // Counters are read too rarely for such an allowance: a dead node would seem alive for seconds.
-        let counter_limit_us = lost_ago_us.min(COUNTED_WITHIN_US);
+        let counter_limit = lost_ago.min(COUNTED_WITHIN);
         for peer in self.reporting().filter(|peer| peer.id != node.id) {
-            if let Some((measured, now_us)) = self.link_measurements(peer, node.id)
-                && let Some(received_us) = measured.last_received_us
-                && now_us.saturating_sub(received_us) < probe_limit_us
+            if let Some((measured, now)) = self.link_measurements(peer, node.id)
+                && let Some(received) = measured.last_received
+                && now.since(received) < probe_limit
             {
                 return true;
             }
             // A counter that has since stood still for an election timeout shows that the contact has ended.
             if let Some(traffic) = peer.traffic_with(node.id)
-                && traffic.silent_us <= self.max_election_timeout_us
-                && let Some(within_us) = traffic.received_within_us
-                && within_us.saturating_add(age_us(peer)) < counter_limit_us
+                && traffic.silence <= self.max_election_timeout
+                && let Some(within) = traffic.received_within
+                && within + self.to_cluster(report_age(peer)) < counter_limit
             {
                 return true;
             }
@@ -173,45 +177,48 @@ impl Evidence<'_> {
     /// member whose disk hangs sends none at all.
     fn is_blocked(&self, sender: &NodeView, receiver: &NodeView) -> bool {
         let Some(inbound) =
-            receiver.traffic_with(sender.id).filter(|inbound| inbound.silent_us > self.max_election_timeout_us)
+            receiver.traffic_with(sender.id).filter(|inbound| inbound.silence > self.max_election_timeout)
         else {
             return false;
         };
-        if !self.is_reporting(sender) || !self.is_reporting(receiver) || self.slow_disk_us(sender).is_some() {
+        if !self.is_reporting(sender) || !self.is_reporting(receiver) || self.slow_disk_latency(sender).is_some() {
             return false;
         }
         // The receiver's counters may be from just before a recovery. It has heard from the sender
         // if it began to follow the sender since then.
-        let read_ago_us = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age_us).unwrap_or(0);
-        if receiver.leader == Some(sender.id) && receiver.vitals.in_role_us.is_some_and(|us| us < read_ago_us) {
+        let read_ago = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age).unwrap_or_default();
+        if receiver.leader == Some(sender.id) && receiver.vitals.in_role_for.is_some_and(|held| held < read_ago) {
             return false;
         }
         // A sync that has just ended explains a silence of about the same length.
-        if sender.vitals.sync.p99_us.is_some_and(|us| us > inbound.silent_us / 2) {
+        if sender.vitals.sync.p99.is_some_and(|p99| self.to_cluster(p99) > inbound.silence / 2) {
             return false;
         }
         let outbound = sender.traffic_with(receiver.id);
-        let is_sending = outbound.is_some_and(|outbound| outbound.sending_us > self.max_election_timeout_us);
+        let is_sending = outbound.is_some_and(|outbound| outbound.sending_for > self.max_election_timeout);
         // The checks below infer from a node's role that it should be sending. This is valid only
         // if it already had that role one election timeout before the counters were read.
         let has_held = |node: &NodeView| {
-            node.vitals.in_role_us.is_some_and(|us| us.saturating_sub(read_ago_us) > self.max_election_timeout_us)
+            node.vitals.in_role_for.is_some_and(|held| held.saturating_sub(read_ago) > self.max_election_timeout)
         };
         let has_held_role = has_held(sender);
         let campaigns = matches!(sender.role, Some(Role::PreCandidate | Role::Candidate))
             && !receiver.is_learner
-            && inbound.silent_us > self.timeouts_us(BLOCKED_LINK)
+            && inbound.silence > self.timeouts(BLOCKED_LINK)
             && (has_held_role || (receiver.role == Some(Role::Leader) && has_held(receiver)));
         // If reads through a leader fail and it reports no counters, its silence may be due to a
         // hung disk instead of the link.
         let may_hang = outbound.is_none() && self.fails_reads(sender);
-        let leads =
-            sender.role == Some(Role::Leader) && has_held_role && !may_hang && self.slow_disk_us(receiver).is_none();
+        let leads = sender.role == Some(Role::Leader)
+            && has_held_role
+            && !may_hang
+            && self.slow_disk_latency(receiver).is_none();
         // Expect replies from a follower only if `receiver` is still the leader. If a silent
         // follower still follows a former leader, the likely cause is a hung disk, not a blocked
         // link.
         let follows = sender.leader == Some(receiver.id) && receiver.role == Some(Role::Leader);
-        let answers = follows && has_held_role && outbound.is_some_and(|measured| measured.silent_us == 0);
+        let answers =
+            follows && has_held_role && outbound.is_some_and(|measured| measured.silence == ClusterDuration::ZERO);
         is_sending || campaigns || leads || answers
     }
 
@@ -221,8 +228,8 @@ impl Evidence<'_> {
     }
 
     /// Returns how long a link has been silent, if the link is closed.
-    pub(super) fn closed_for_us(&self, from: NodeId, to: NodeId) -> Option<u64> {
-        if let Reachability::Closed { for_us } = self.reachability(from, to) { Some(for_us) } else { None }
+    pub(super) fn closed_for(&self, from: NodeId, to: NodeId) -> Option<ClusterDuration> {
+        if let Reachability::Closed { lasted } = self.reachability(from, to) { Some(lasted) } else { None }
     }
 
     /// Returns the problem for a link that has an injected fault.
@@ -263,19 +270,21 @@ impl Evidence<'_> {
             return Reachability::Unknown;
         };
         if let Some(traffic) = receiver.traffic_with(from).filter(|_| self.is_reporting(receiver)) {
-            return match traffic.received_within_us {
-                _ if self.is_blocked(sender, receiver) => Reachability::Closed { for_us: traffic.silent_us },
-                Some(_) if traffic.silent_us == 0 => Reachability::Open { lost: ProbeLoss::default() },
+            return match traffic.received_within {
+                _ if self.is_blocked(sender, receiver) => Reachability::Closed { lasted: traffic.silence },
+                Some(_) if traffic.silence == ClusterDuration::ZERO => {
+                    Reachability::Open { lost: ProbeLoss::default() }
+                }
                 Some(_) | None => Reachability::Unknown,
             };
         }
         if !self.is_alive(sender, to) || self.presence(receiver).is_gone() {
             return Reachability::Unknown;
         }
-        if let Some((probed, now_us)) = self.link_measurements(receiver, from) {
-            let for_us = now_us.saturating_sub(probed.last_received_us.unwrap_or(probed.due_since_us));
-            return match probed.last_received_us {
-                _ if for_us >= SILENT_US => Reachability::Closed { for_us },
+        if let Some((probed, now)) = self.link_measurements(receiver, from) {
+            let lasted = now.since(probed.last_received.unwrap_or(probed.due_since));
+            return match probed.last_received {
+                _ if lasted >= SILENCE_MAX => Reachability::Closed { lasted },
                 Some(_) => Reachability::Open { lost: probed.lost_from },
                 None => Reachability::Unknown,
             };
@@ -283,8 +292,8 @@ impl Evidence<'_> {
         // The receiver's own measurements are unavailable. However, the receiver sends its loss
         // statistics back to the sender, so use the sender's copy.
         match self.link_measurements(sender, to) {
-            Some((LinkMeasurements { last_received_us: Some(heard_at_us), lost_to: lost, .. }, now_us))
-                if lost.lost < lost.total && now_us.saturating_sub(*heard_at_us) < SILENT_US =>
+            Some((LinkMeasurements { last_received: Some(heard_at), lost_to: lost, .. }, now))
+                if lost.lost < lost.total && now.since(*heard_at) < SILENCE_MAX =>
             {
                 Reachability::Open { lost: *lost }
             }
@@ -295,20 +304,22 @@ impl Evidence<'_> {
     /// Whether a link drops all messages although no fault is injected.
     pub(super) fn is_broken(&self, from: NodeId, to: NodeId) -> bool {
         let Some((sender, receiver)) = self.view.node(from).zip(self.view.node(to)) else { return false };
-        let Some((inbound, now_us)) = self.link_measurements(receiver, from) else {
+        let Some((inbound, now)) = self.link_measurements(receiver, from) else {
             return self.is_blocked(sender, receiver) || self.lacks_connection(from, to);
         };
         // Return early for a healthy link, because this function is called often.
-        if now_us.saturating_sub(inbound.due_since_us.max(inbound.last_received_us.unwrap_or(0))) < SILENT_US {
+        if now.since(inbound.due_since.max(inbound.last_received.unwrap_or_default())) < SILENCE_MAX {
             return false;
         }
         // A sender that has just started has sent too few probes to show that the link is broken.
         let has_sent = match self.link_measurements(sender, to) {
-            Some((outbound, now_us)) => now_us.saturating_sub(outbound.due_since_us) >= SILENT_US,
+            Some((outbound, now)) => now.since(outbound.due_since) >= SILENCE_MAX,
             // The sender has no measurements of this link, so assume that it has restarted and sent
             // no probe yet. A remote sender may also lack them because it cannot connect. For a
             // remote sender, assume a restart only if its uptime is short.
-            None if self.is_reporting(sender) && (sender.connection.is_none() || sender.reported_us < SILENT_US) => {
+            None if self.is_reporting(sender)
+                && (sender.connection.is_none() || sender.reported_at.since_start() < SILENCE_MAX) =>
+            {
                 false
             }
             None => self.view.nodes.iter().any(|node| {
@@ -376,10 +387,10 @@ impl Evidence<'_> {
         } else {
             gone
         };
-        let round_trip_us = link(self.view, from, to).round_trip_us;
+        let round_trip = link(self.view, from, to).round_trip;
         let is_unknown = receiver.vitals.polling.is_some() && self.reachability(from, to) == Reachability::Unknown;
         let open =
-            if is_unknown { Reason::LinkUnknown { from, to } } else { Reason::LinkOpen { from, to, round_trip_us } };
+            if is_unknown { Reason::LinkUnknown { from, to } } else { Reason::LinkOpen { from, to, round_trip } };
         Some(problem.map_or(open, |problem| Reason::NodeBehind { problems: vec![problem] }))
     }
 }

@@ -29,6 +29,7 @@ use crate::model::{
     ActiveFault, AlarmKind, Cause, ClusterView, Hosting, NodeView, Operation, RunState, Target, Topic, grammar,
 };
 use crate::raft::{Index, NodeId, Role};
+use crate::util::time::ClusterDuration;
 
 /// Whether `broken` describes a broken or blocked link, and `problems` already lists a node at
 /// either end of that link.
@@ -318,7 +319,7 @@ impl Evidence<'_> {
         if let Some(leader) = self.leader()
             && self.could_commit()
             && let Some(status) = leader.status()
-            && (self.stalled_leader().is_some() || (self.uncommitted_us().is_none() && apply_lag(leader).is_some()))
+            && (self.stalled_leader().is_some() || (self.uncommitted_for().is_none() && apply_lag(leader).is_some()))
         {
             let entries = status.commit.0.saturating_sub(status.applied.0);
             return Reason::NodeBehind { problems: vec![(leader.id, NodeProblem::Applying { entries })] };
@@ -326,7 +327,7 @@ impl Evidence<'_> {
         match self.leader() {
             Some(leader)
                 if (self.fails_reads(leader) || self.leader_fails_requests() || self.lacks_disk_quorum())
-                    && self.uncommitted_us().is_none()
+                    && self.uncommitted_for().is_none()
                     && self.could_commit() =>
             {
                 Reason::NodeBehind { problems: self.all_problems() }
@@ -334,9 +335,7 @@ impl Evidence<'_> {
             Some(leader) => self.explain_leader_waits(leader, leader.commit.map_or(Index::ZERO, Index::next)),
             None if !self.could_commit() => self.explain_partition(view.quorum()),
             None => match self.commit_source() {
-                Some(follower)
-                    if self.since_leader_us().is_some_and(|since_us| since_us <= self.max_election_timeout_us) =>
-                {
+                Some(follower) if self.since_leader().is_some_and(|since| since <= self.max_election_timeout) => {
                     Reason::LeaderNotReporting { leader: follower.leader }
                 }
                 _ => self.explain_no_leader(view.quorum()),
@@ -421,7 +420,7 @@ impl Evidence<'_> {
     pub(crate) fn remedy_of(&self, node: NodeId, problem: &NodeProblem) -> Option<Operation> {
         // The console cannot start or resume processes on other machines, or those of a trace.
         let is_own = self.view.session.hosting != Hosting::Attached && !self.view.engine.is_traced();
-        let slows = |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.contains(&node);
+        let slows = |fault: &ActiveFault| fault.disk_delay.is_some() && fault.nodes.contains(&node);
         let is_full = |fault: &ActiveFault| fault.disk_full && fault.nodes.contains(&node);
         match problem {
             NodeProblem::Halted if self.view.faults.iter().any(is_full) => Some(Operation::Heal),
@@ -467,10 +466,11 @@ impl Evidence<'_> {
         let leader = self.leader()?;
         let stale = |node: &NodeView| {
             let is_stale = node.id != leader.id && node.role == Some(Role::Leader) && self.is_reporting(node);
-            let since_us = node.vitals.since_leader_us.unwrap_or(0);
+            let since = node.vitals.since_leader.unwrap_or_default();
             let has_deadline = self.view.rules != Some(crate::model::ElectionRules::Paper);
-            let left_us = if has_deadline { self.max_election_timeout_us.saturating_sub(since_us) } else { 0 };
-            is_stale.then_some((node.id, node.term?, left_us))
+            let left =
+                if has_deadline { self.max_election_timeout.saturating_sub(since) } else { ClusterDuration::ZERO };
+            is_stale.then_some((node.id, node.term?, left))
         };
         let stale: Vec<_> = self.view.nodes.iter().filter_map(stale).collect();
         let term = leader.term?;
@@ -482,7 +482,7 @@ impl Evidence<'_> {
         let leader = self.leader()?;
         if !self.could_commit()
             || self.stalled_leader().is_some()
-            || self.since_leader_us().is_some_and(|since_us| since_us > self.max_election_timeout_us)
+            || self.since_leader().is_some_and(|since| since > self.max_election_timeout)
         {
             return None;
         }

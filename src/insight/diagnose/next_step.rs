@@ -459,7 +459,7 @@ impl Evidence<'_> {
                 let step = format!("fix the cause of the halt on the machine of {node}, and start it again");
                 self.or_logs(&NextStep::new(step), node)
             }
-            NodeProblem::Unreachable { failure, silent_us } => {
+            NodeProblem::Unreachable { failure, silence } => {
                 let step = match failure {
                     ConnectFailure::Refused => self.restart_step(member),
                     ConnectFailure::NoAnswer => return Some(self.unanswered_step(member)),
@@ -467,7 +467,7 @@ impl Evidence<'_> {
                     _ if failure.is_rejection() => return Some(self.rejection_step(member)),
                     _ => return Some(self.unreachable_step(node)),
                 };
-                if silent_us.is_some() || is_lost_by_peers(member) { self.or_removal(step, node) } else { step }
+                if silence.is_some() || is_lost_by_peers(member) { self.or_removal(step, node) } else { step }
             }
             NodeProblem::Lost => self.or_removal(self.restart_step(member), node),
             NodeProblem::Unknown => self.reconnect_step(member),

@@ -83,7 +83,7 @@ impl Evidence<'_> {
     fn observations(&self, member: &NodeView, problem: &NodeProblem) -> Vec<String> {
         let node = member.id;
         let silence = |from: NodeId, to: NodeId| {
-            Some(format!("{to} has received nothing from {from} for at least {}", age(self.closed_for_us(from, to)?)))
+            Some(format!("{to} has received nothing from {from} for at least {}", age(self.closed_for(from, to)?)))
         };
         let lines = match (problem, &member.run_state) {
             (NodeProblem::Halted, RunState::Halted { reason }) => [Some(format!("{node} halted: {reason}")), None],
@@ -96,10 +96,10 @@ impl Evidence<'_> {
                 NodeProblem::NotJoined | NodeProblem::Unknown | NodeProblem::Lost | NodeProblem::Reported(_),
                 RunState::Unreachable { reason, .. },
             ) => [Some(format!("{node}: {reason}")), None],
-            (NodeProblem::Unreachable { silent_us, .. }, RunState::Unreachable { reason, .. }) => {
-                let leader = self.leader().zip(*silent_us);
-                let silent = leader.map(|(leader, us)| {
-                    format!("{} has received nothing from {node} for at least {}", leader.id, age(us))
+            (NodeProblem::Unreachable { silence, .. }, RunState::Unreachable { reason, .. }) => {
+                let leader = self.leader().zip(*silence);
+                let silent = leader.map(|(leader, silence)| {
+                    format!("{} has received nothing from {node} for at least {}", leader.id, age(silence))
                 });
                 let lost = is_lost_by_peers(member).then(|| format!("the other members have lost contact with {node}"));
                 [Some(format!("{}: {reason}", with_address(member))), silent.or(lost)]
@@ -124,11 +124,11 @@ impl Evidence<'_> {
                 ]
             }
             (NodeProblem::SlowSync { is_p99: false, .. }, _) => {
-                [member.vitals.sync.p99_us.map(|us| format!("the sync p99 of {node} is {}", duration(us))), None]
+                [member.vitals.sync.p99.map(|p99| format!("the sync p99 of {node} is {}", duration(p99))), None]
             }
             (NodeProblem::NotServing, _) => match &member.vitals.read_probe {
-                Some(ReadProbe::Waiting { for_us }) => {
-                    [Some(format!("a read through {node} has had no response for {}", age(*for_us))), None]
+                Some(ReadProbe::Waiting { lasted }) => {
+                    [Some(format!("a read through {node} has had no response for {}", age(*lasted))), None]
                 }
                 Some(ReadProbe::Failed { message: reason }) => {
                     [Some(format!("a read through {node} failed: {reason}")), None]

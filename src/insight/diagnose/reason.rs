@@ -1,9 +1,12 @@
 //! The data types of a diagnosis. All names and numbers in them come from node reports.
 
+use std::time::Duration;
+
 use crate::insight::verdict::Verdict;
 use crate::model::{AlarmKind, Cause, ConnectFailure, DatabaseSize, LinkRule, LoggedOutage, OutagePhases, RefusalCode};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Index, NodeId, Term};
+use crate::util::time::{ClusterDuration, Span};
 use crate::util::units::percent;
 
 /// A problem that keeps a node from replicating, voting or serving clients.
@@ -25,7 +28,7 @@ pub enum NodeProblem {
     Unreachable {
         failure: ConnectFailure,
         /// The time since the node last responded to its leader, if known.
-        silent_us: Option<u64>,
+        silence: Option<ClusterDuration>,
     },
     /// This console cannot query the node, and no other member reports on it.
     Unknown,
@@ -56,14 +59,14 @@ pub enum NodeProblem {
     Diverged,
     /// Another cluster responds at the node's address.
     OtherCluster,
-    /// The node has entries to write, but has completed no sync for `duration_us`.
+    /// The node has entries to write, but has completed no sync for `duration`.
     DiskStuck {
-        duration_us: u64,
+        duration: ClusterDuration,
     },
     /// The node's disk is slow.
     SlowSync {
-        us: u64,
-        /// Whether `us` is the p99 of the sync times, and not their median.
+        latency: Duration,
+        /// Whether `latency` is the p99 of the sync times, and not their median.
         is_p99: bool,
     },
     /// The node has restarted repeatedly in the last minute.
@@ -91,14 +94,14 @@ pub enum NodeProblem {
     /// The node does not respond to its leader, for no known reason.
     Silent {
         /// The cluster time since the node's last response.
-        duration_us: u64,
+        duration: ClusterDuration,
     },
     /// The node may have lost part of its log, so it does not count toward a quorum.
     Quarantined,
     /// Writes to the node's disk are slow.
     Disk {
         /// The duration of a disk write, in cluster time.
-        duration_us: u64,
+        duration: ClusterDuration,
         /// Whether an injected fault blocks all writes to the disk.
         is_stalled: bool,
     },
@@ -129,7 +132,7 @@ pub enum NodeProblem {
         /// The number of entries that the node lacks.
         entries: u64,
         /// The estimated cluster time until the node has caught up.
-        remaining_us: Option<u64>,
+        remaining: Option<ClusterDuration>,
     },
     /// The node's state machine lags behind its commit index.
     Applying {
@@ -389,8 +392,8 @@ pub enum Reason {
         leader: NodeId,
         term: Term,
         /// The stale leaders, as `(node, term, time left)`. The time is an upper bound until the
-        /// node steps down, in microseconds of cluster time.
-        stale: Vec<(NodeId, Term, u64)>,
+        /// node steps down.
+        stale: Vec<(NodeId, Term, ClusterDuration)>,
     },
     /// Reads wait for the first commit of a new leader (§8).
     ReadsNeedCommit {
@@ -426,7 +429,7 @@ pub enum Reason {
         /// The number of leader changes.
         times: usize,
         /// The cluster time over which the leader changes occurred.
-        within_us: u64,
+        within: ClusterDuration,
         /// The reason for the most recent step-down, if known.
         cause: Option<StepDownReason>,
         /// The nodes with faulty links or disks.
@@ -439,13 +442,13 @@ pub enum Reason {
         leader: NodeId,
         /// Set if the previous leader caused the election itself.
         handover: Option<Handover>,
-        /// Whether `for_us` is only a lower bound, because the election preceded the session.
+        /// Whether `lasted` is only a lower bound, because the election preceded the session.
         at_least: bool,
         /// The highest number of leader changes that any member's process has counted, and that
-        /// process's uptime in microseconds.
-        counted: Option<(u64, u64)>,
+        /// process's uptime.
+        counted: Option<(u64, ClusterDuration)>,
         /// The cluster time since the leader was elected.
-        for_us: u64,
+        lasted: ClusterDuration,
     },
     /// The cluster tolerates `spare` more node failures.
     FaultTolerance {
@@ -467,8 +470,8 @@ pub enum Reason {
     },
     /// The nodes' event journals show an outage that ended before this session began.
     InterruptedEarlier {
-        at_least_us: u64,
-        ended_ago_us: u64,
+        at_least: ClusterDuration,
+        ended_ago: ClusterDuration,
         old_leader: NodeId,
         /// Why the old leader stepped down, if its journal records that.
         cause: Option<StepDownReason>,
@@ -480,14 +483,14 @@ pub enum Reason {
         /// Whether journals cover the time before this session.
         has_journals: bool,
         /// The cluster time for which the session has observed the cluster.
-        for_us: u64,
+        lasted: ClusterDuration,
     },
     /// The link delivers messages.
     LinkOpen {
         from: NodeId,
         to: NodeId,
         /// The round-trip time measured by probes.
-        round_trip_us: Option<u64>,
+        round_trip: Option<ClusterDuration>,
     },
     /// The link's state is unknown, because it is idle or has no byte counters.
     LinkUnknown {
@@ -516,7 +519,7 @@ impl NodeProblem {
             Self::Halted => "halted",
             Self::Starting => "starting",
             Self::Reported(cause) => cause.name(),
-            Self::Unknown | Self::NoData | Self::Unreachable { silent_us: None, .. } => "unheard",
+            Self::Unknown | Self::NoData | Self::Unreachable { silence: None, .. } => "unheard",
             Self::Excluded { .. } => "excluded",
             Self::Diverged => "diverged",
             Self::OtherCluster => "other-cluster",
@@ -543,13 +546,12 @@ impl NodeProblem {
         Self::Snapshot { percent: percent(sent, all) }
     }
 
-    /// Returns the duration associated with this problem, or 0 if there is none.
-    pub(crate) const fn duration_us(&self) -> u64 {
+    /// Returns the time that the problem's text shows, or 0 if there is none. Only a sync is timed
+    /// in real time, so problems of different kinds cannot be compared.
+    pub(crate) fn displayed_us(&self) -> u64 {
         match self {
-            Self::Silent { duration_us: for_us }
-            | Self::Disk { duration_us: for_us, .. }
-            | Self::DiskStuck { duration_us: for_us }
-            | Self::SlowSync { us: for_us, .. } => *for_us,
+            Self::Silent { duration } | Self::Disk { duration, .. } | Self::DiskStuck { duration } => duration.micros(),
+            Self::SlowSync { latency, .. } => latency.micros(),
             _ => 0,
         }
     }

@@ -6,8 +6,12 @@
 
 pub(super) mod score;
 
+use std::time::Duration;
+
 use super::diagnose::explain;
 use super::evidence::{Evidence, Presence};
+use crate::model::Pace;
+use crate::model::TICK;
 use crate::model::hindrance::Hindrance;
 use crate::model::impact::{self, shortest_election_timeout};
 use crate::model::projection::project;
@@ -16,24 +20,25 @@ use crate::model::{
     RunState,
 };
 use crate::raft::event::ProgressMode;
-use crate::raft::{Index, LogPosition, NodeId, TICK_US};
+use crate::raft::{Index, LogPosition, NodeId};
+use crate::util::time::ClusterDuration;
 
 /// The rate of message loss, in parts per million, from which a leader may fail to stay in contact
 /// with its followers.
 const LOSS_MAX: u32 = 100_000;
 
 /// A disk or network delay of at least this length is treated as infinite.
-const INFINITE_DELAY_US: u64 = 10_000_000;
+const INFINITE_DELAY: ClusterDuration = ClusterDuration::from_secs(10);
 
 /// A follower that lacks more committed entries than this must catch up before it can help to
 /// commit new ones.
 const LAG_MAX: u64 = 20;
 
 /// The upper bound of a predicted pause is rounded up to a multiple of this value.
-const ROUNDING_US: u64 = 10_000;
+const ROUNDING: ClusterDuration = ClusterDuration::from_millis(10);
 
 /// The minimum assumed commit latency, also used when there is no measurement.
-const COMMIT_US: u64 = 20_000;
+const COMMIT_TIME_MIN: ClusterDuration = ClusterDuration::from_millis(20);
 
 /// Predicts the effect of an operation, given the active faults. Returns `None` if the operation
 /// changes nothing or would be refused.
@@ -56,7 +61,7 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
     let worst = worst_case(&projected, &now, &timers);
     let best = Scenario::of(leader, best, &sent);
     let worst = Scenario::of(leader, worst, &sent);
-    let is_stable = now.uncommitted_us().is_none_or(|waits_us| waits_us <= now.max_election_timeout_us)
+    let is_stable = now.uncommitted_for().is_none_or(|waited| waited <= now.max_election_timeout)
         && !leader.is_some_and(|leader| is_transferring(leader) || has_stale_term(view, leader));
     let mut can_lead = best.can_lead.clone();
     let mut can_commit = best.can_commit.clone();
@@ -84,8 +89,8 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
         list.sort_unstable();
         list.dedup();
     }
-    if let ExpectedWrites::Wait { max_us, .. } = &mut writes {
-        *max_us = max_us.next_multiple_of(ROUNDING_US);
+    if let ExpectedWrites::Wait { max, .. } = &mut writes {
+        *max = ClusterDuration::from_micros(max.as_micros().next_multiple_of(ROUNDING.as_micros()));
     }
     Some(Forecast {
         is_estimate: view.session.hosting == Hosting::Attached,
@@ -175,7 +180,7 @@ fn drop_unsynced(view: &ClusterView, projected: &mut ClusterView) -> Vec<(NodeId
 fn best_case(projected: &ClusterView) -> ClusterView {
     let mut best = projected.clone();
     best.links.retain(|link| match link.rule {
-        LinkRule::Delay { delay_us, .. } => delay_us >= INFINITE_DELAY_US,
+        LinkRule::Delay { delay_us, .. } => ClusterDuration::from_micros(delay_us) >= INFINITE_DELAY,
         rule => rule.stops_all(),
     });
     best.links.iter_mut().for_each(|link| link.rule = impact::CUT);
@@ -186,7 +191,7 @@ fn best_case(projected: &ClusterView) -> ClusterView {
             report.status.receiving = None;
         }
     }
-    stop_disks(&mut best, INFINITE_DELAY_US);
+    stop_disks(&mut best, INFINITE_DELAY);
     best
 }
 
@@ -200,14 +205,16 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
             // connection, and a bandwidth limit may delay heartbeats.
             LinkRule::Cut { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => true,
             LinkRule::Loss { per_million } => per_million >= LOSS_MAX,
-            LinkRule::Delay { delay_us, jitter_us } => 2 * (delay_us + jitter_us) > timers.shortest_us,
+            LinkRule::Delay { delay_us, jitter_us } => {
+                2 * ClusterDuration::from_micros(delay_us + jitter_us) > timers.shortest
+            }
             LinkRule::Duplicate { .. } | LinkRule::Reorder { .. } => false,
         };
         if is_degraded {
             link.rule = impact::CUT;
         }
     }
-    stop_disks(&mut worst, timers.shortest_us / 3);
+    stop_disks(&mut worst, timers.shortest / 3);
     let lagging = lagging(now);
     let is_missing = |node: &NodeView| {
         let before = now.view.node(node.id).map(|node| now.presence(node));
@@ -233,7 +240,7 @@ fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
     let per_second = leader.vitals.applied_per_second.unwrap_or(0.0);
     // Some lag is normal. Allow as many entries as are written in one election timeout, and at
     // least `LAG_MAX`.
-    let usual = LAG_MAX.max((f64::from(per_second) * now.max_election_timeout_us as f64 / 1e6) as u64);
+    let usual = LAG_MAX.max((f64::from(per_second) * now.max_election_timeout.as_secs_f64()) as u64);
     let lags = |follower: &&FollowerProgress| {
         follower.mode != Some(ProgressMode::Replicate)
             || follower.match_index.is_none_or(|has| has.0 + usual < commit.0)
@@ -242,22 +249,22 @@ fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
 }
 
 /// Makes each disk either stopped or prompt, because a scenario knows nothing in between. A disk is
-/// stopped if it is delayed by `threshold_us`. Its node acknowledges nothing, so it counts as paused.
-fn stop_disks(projected: &mut ClusterView, threshold_us: u64) {
+/// stopped if it is delayed by `threshold`. Its node acknowledges nothing, so it counts as paused.
+fn stop_disks(projected: &mut ClusterView, threshold: ClusterDuration) {
     let mut delayed = Vec::new();
-    for fault in projected.faults.extract_if(.., |fault| fault.disk_delay_us.is_some()) {
-        if fault.disk_delay_us >= Some(threshold_us) {
+    for fault in projected.faults.extract_if(.., |fault| fault.disk_delay.is_some()) {
+        if fault.disk_delay >= Some(threshold) {
             delayed.extend(fault.nodes);
         }
     }
     for node in &mut projected.nodes {
         // A write that has waited much longer than usual may never complete.
-        let usual_us = node.vitals.sync.p99_us.unwrap_or(0);
-        let is_stuck = node.vitals.unsynced_us > Some(threshold_us.max(2 * usual_us));
+        let usual = node.vitals.sync.p99.unwrap_or_default();
+        let is_stuck = node.vitals.unsynced_for > Some(Pace::REAL.to_real(threshold).max(2 * usual));
         if (is_stuck || delayed.contains(&node.id)) && node.run_state == RunState::Running {
             node.run_state = RunState::Paused;
         }
-        node.vitals.unsynced_us = None;
+        node.vitals.unsynced_for = None;
     }
 }
 
@@ -331,56 +338,56 @@ fn possible_winners(projected: &mut ClusterView, sent: &[(NodeId, LogPosition)])
 /// Estimates how long a commit takes, from the most direct measurement that there is: the leader's
 /// own, that of an earlier leader, or two syncs, one on the leader and one on a follower. No commit
 /// is faster than a round trip on the fastest link.
-fn commit_time_us(view: &ClusterView, leader: Option<&NodeView>) -> u64 {
-    let mut any_commit_us = None;
-    let mut sync_us = 0;
+fn commit_time(view: &ClusterView, leader: Option<&NodeView>) -> ClusterDuration {
+    let mut any_commit = None;
+    let mut sync = Duration::ZERO;
     for report in view.nodes.iter().filter_map(|node| node.native.as_ref()) {
-        any_commit_us = any_commit_us.max(report.metrics.commit_latency.p99_us);
-        sync_us = sync_us.max(report.metrics.sync.p99_us.unwrap_or(0));
+        any_commit = any_commit.max(report.metrics.commit_latency.p99);
+        sync = sync.max(report.metrics.sync.p99.unwrap_or_default());
     }
-    let leader_commit_us = leader.and_then(|leader| leader.native.as_ref()?.metrics.commit_latency.p99_us);
-    let measured_us = leader_commit_us.or(any_commit_us).unwrap_or(2 * sync_us);
+    let leader_commit = leader.and_then(|leader| leader.native.as_ref()?.metrics.commit_latency.p99);
+    let measured = leader_commit.or(any_commit).unwrap_or_else(|| Pace::REAL.to_cluster(2 * sync));
     let links = view.nodes.iter().flat_map(|node| &node.environment.links);
-    let round_trip_us = links.filter_map(|link| link.round_trip_us).min().unwrap_or(0);
-    measured_us.max(round_trip_us).max(COMMIT_US)
+    let round_trip = links.filter_map(|link| link.round_trip).min().unwrap_or_default();
+    measured.max(round_trip).max(COMMIT_TIME_MIN)
 }
 
 /// Estimated election and write timings, in cluster time.
 #[expect(clippy::struct_field_names, reason = "names say their units")]
 struct Timers {
-    shortest_us: u64,
+    shortest: ClusterDuration,
     /// The longest randomized election timeout of any node. Failed elections increase it.
-    longest_us: u64,
+    longest: ClusterDuration,
     /// The heartbeat interval.
-    heartbeat_us: u64,
+    heartbeat: ClusterDuration,
     /// The upper estimate of the commit latency.
-    commit_us: u64,
+    commit: ClusterDuration,
     /// How long the cluster has had no leader. It is 0 if there is a leader, or if no node could
     /// win an election.
-    leaderless_us: u64,
+    leaderless: ClusterDuration,
 }
 
 impl Timers {
     /// Reads the timers from the nodes' reports. A forecast gives upper bounds, so the slowest node counts.
     fn of(now: &Evidence<'_>, leader: Option<&NodeView>) -> Self {
         let view = now.view;
-        let shortest_us = shortest_election_timeout(&view.nodes) * TICK_US;
+        let shortest = shortest_election_timeout(&view.nodes) * TICK;
         // Nodes draw their timeouts from up to twice the shortest.
-        let mut longest_us = 2 * shortest_us;
-        let mut heartbeat_us = None;
+        let mut longest = 2 * shortest;
+        let mut heartbeat = None;
         for report in view.nodes.iter().filter_map(|node| node.native.as_ref()) {
-            longest_us = longest_us.max(report.status.election_timeout * TICK_US);
-            heartbeat_us = heartbeat_us.max(Some(report.heartbeat_ticks * TICK_US));
+            longest = longest.max(report.status.election_timeout * TICK);
+            heartbeat = heartbeat.max(Some(report.heartbeat_ticks * TICK));
         }
         // A long wait for a leader predicts a long election, but only if somebody could have won.
         let is_electing = leader.is_none() && view.nodes.iter().any(|node| now.can_win(node.id));
         Self {
-            shortest_us,
-            longest_us,
+            shortest,
+            longest,
             // Without a report, assume three heartbeats in the shortest timeout.
-            heartbeat_us: heartbeat_us.unwrap_or(shortest_us / 3),
-            leaderless_us: if is_electing { now.since_leader_us().unwrap_or(0) } else { 0 },
-            commit_us: commit_time_us(view, leader),
+            heartbeat: heartbeat.unwrap_or(shortest / 3),
+            leaderless: if is_electing { now.since_leader().unwrap_or_default() } else { ClusterDuration::ZERO },
+            commit: commit_time(view, leader),
         }
     }
 
@@ -388,40 +395,42 @@ impl Timers {
     ///
     /// The pre-vote, the vote and the first entry each take at most one commit latency. If the
     /// total approaches the election timeout, candidates compete and must retry.
-    fn election_us(&self) -> u64 {
-        let again_us = if 6 * self.commit_us > self.shortest_us { self.longest_us + 2 * self.commit_us } else { 0 };
-        let slow_us = if self.commit_us > self.shortest_us { 3 * self.commit_us } else { 0 };
-        3 * self.commit_us + again_us + slow_us
+    fn election(&self) -> ClusterDuration {
+        let again =
+            if 6 * self.commit > self.shortest { self.longest + 2 * self.commit } else { ClusterDuration::ZERO };
+        let slow = if self.commit > self.shortest { 3 * self.commit } else { ClusterDuration::ZERO };
+        3 * self.commit + again + slow
     }
 
     /// Predicts how long writes pause until a new leader commits an entry.
     fn wait(&self, operation: &Operation, leader: Option<&NodeView>, projected: &ClusterView) -> ExpectedWrites {
-        let elect_us = self.longest_us + self.heartbeat_us + self.election_us();
+        let elect = self.longest + self.heartbeat + self.election();
         let Some(leader) = leader else {
             // A restarted node needs time to start, and then waits for an election timeout.
-            let start_us = if matches!(operation, Operation::Restart(_)) { 2 * self.shortest_us } else { 0 };
+            let start =
+                if matches!(operation, Operation::Restart(_)) { 2 * self.shortest } else { ClusterDuration::ZERO };
             // Without a leader, several nodes may campaign at once. Double the wait to allow for
             // one split vote.
-            let waits_us = 2 * (self.leaderless_us + self.longest_us);
-            return ExpectedWrites::Wait { min_us: 0, max_us: start_us + waits_us + elect_us };
+            let waited = 2 * (self.leaderless + self.longest);
+            return ExpectedWrites::Wait { min: ClusterDuration::ZERO, max: start + waited + elect };
         };
         let runs = projected.node(leader.id).is_some_and(NodeView::is_running);
         if runs && !projected.members.is_voter(leader.id) {
             return self.transfer_pause();
         }
         let has_contact = |voter: NodeId| runs && (voter == leader.id || !projected.is_cut(leader.id, voter));
-        let quiet_us = self.shortest_us.saturating_sub(self.heartbeat_us);
+        let quiet = self.shortest.saturating_sub(self.heartbeat);
         if projected.members.is_majority(|voter| !has_contact(voter)) {
-            return ExpectedWrites::Wait { min_us: quiet_us, max_us: elect_us };
+            return ExpectedWrites::Wait { min: quiet, max: elect };
         }
         // An election needs votes from followers that still receive heartbeats. They refuse to vote
         // until the old leader steps down, so the wait is longer.
-        ExpectedWrites::Wait { min_us: self.shortest_us + quiet_us, max_us: 2 * self.shortest_us + elect_us }
+        ExpectedWrites::Wait { min: self.shortest + quiet, max: 2 * self.shortest + elect }
     }
 
     /// Predicts how long writes pause during a leadership transfer.
     fn transfer_pause(&self) -> ExpectedWrites {
-        ExpectedWrites::Wait { min_us: 0, max_us: self.shortest_us + 6 * self.commit_us }
+        ExpectedWrites::Wait { min: ClusterDuration::ZERO, max: self.shortest + 6 * self.commit }
     }
 }
 
@@ -446,7 +455,7 @@ impl Evidence<'_> {
     /// Whether the leader is currently in two-way contact with a majority.
     fn is_followed_by_majority(&self, leader: &NodeView) -> bool {
         !self.presence(leader).is_gone()
-            && self.since_leader_us().is_some_and(|since_us| since_us <= self.max_election_timeout_us)
+            && self.since_leader().is_some_and(|since| since <= self.max_election_timeout)
             && self.view.members.is_majority(|voter| voter == leader.id || self.counts_toward_quorum(leader, voter))
     }
 }

@@ -14,6 +14,7 @@ use crate::model::{
     ForecastLog, InconclusiveReason, NodeView, ObservedOutcome, Operation, OperationId, PastForecast,
 };
 use crate::raft::{EventKind, NodeId, Term};
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The maximum number of past forecasts kept.
 const FORECASTS_MAX: usize = 32;
@@ -37,8 +38,8 @@ pub(crate) fn evaluate_forecast(forecast: &Forecast, observed: ObservedOutcome) 
     match forecast.writes {
         _ if !claims.is_empty() => ForecastEvaluation::Wrong { observed, claims },
         ExpectedWrites::Unsure => ForecastEvaluation::Inconclusive(InconclusiveReason::Unsure),
-        ExpectedWrites::Wait { min_us, max_us } => {
-            ForecastEvaluation::Correct { observed, in_time: Some((min_us..=max_us).contains(&observed.waited_us)) }
+        ExpectedWrites::Wait { min, max } => {
+            ForecastEvaluation::Correct { observed, in_time: Some((min..=max).contains(&observed.waited)) }
         }
         ExpectedWrites::Continue | ExpectedWrites::Stop => ForecastEvaluation::Correct { observed, in_time: None },
     }
@@ -49,13 +50,13 @@ pub(crate) fn evaluate_forecast(forecast: &Forecast, observed: ObservedOutcome) 
 struct PendingForecast {
     operation: OperationId,
     forecast: Forecast,
-    began_us: u64,
+    began: ClusterTime,
     /// The expected cluster state after the operation.
     projected: ClusterView,
     /// The term and time of the first commit in a newer term.
-    committed: Option<(Term, u64)>,
+    committed: Option<(Term, ClusterTime)>,
     /// The time of the most recent commit in any term.
-    last_commit_us: u64,
+    last_commit: ClusterTime,
 }
 
 /// Tracks a session's forecasts and their accuracy.
@@ -93,17 +94,11 @@ impl ForecastTracker {
         if log.forecasts.len() == FORECASTS_MAX {
             log.forecasts.remove(0);
         }
-        let at_us = view.now_us;
-        let past = PastForecast { number: self.forecast_count, at_us, forecast: forecast.clone(), result: None };
+        let at = view.now;
+        let past = PastForecast { number: self.forecast_count, at, forecast: forecast.clone(), result: None };
         log.forecasts.push(past.clone());
-        self.pending = Some(PendingForecast {
-            operation: id,
-            forecast,
-            began_us: at_us,
-            projected,
-            committed: None,
-            last_commit_us: at_us,
-        });
+        self.pending =
+            Some(PendingForecast { operation: id, forecast, began: at, projected, committed: None, last_commit: at });
         Some(past)
     }
 
@@ -120,11 +115,11 @@ impl ForecastTracker {
             return;
         };
         if matches!(raft_event.kind, EventKind::Committed { .. }) {
-            pending.last_commit_us = pending.last_commit_us.max(event.at_us);
+            pending.last_commit = pending.last_commit.max(event.at);
         }
         let is_later = pending.forecast.leader.is_none_or(|(_, term)| raft_event.term > term);
-        if matches!(raft_event.kind, EventKind::Committed { .. }) && is_later && event.at_us >= pending.began_us {
-            pending.committed.get_or_insert((raft_event.term, event.at_us));
+        if matches!(raft_event.kind, EventKind::Committed { .. }) && is_later && event.at >= pending.began {
+            pending.committed.get_or_insert((raft_event.term, event.at));
         }
     }
 
@@ -160,26 +155,26 @@ impl PendingForecast {
     /// Evaluates the forecast against a view. Returns `None` if it is too early to decide.
     fn evaluate(&self, view: &ClusterView) -> Option<ForecastEvaluation> {
         let evidence = Evidence::of(view);
-        let passed_us = view.now_us.saturating_sub(self.began_us);
+        let passed = view.now.since(self.began);
         let leader = evidence.leader().filter(|leader| evidence.is_followed_by_majority(leader));
         let leader = leader.and_then(|leader| Some((leader.id, leader.term?)));
         // The leader may have committed entries before writes became blocked. Those commits do not
         // show that it can still commit.
         let waits = matches!(verdict(view), Verdict::Stalled { .. } | Verdict::Slow { .. })
-            && view.now_us.saturating_sub(self.last_commit_us) > evidence.max_election_timeout_us;
+            && view.now.since(self.last_commit) > evidence.max_election_timeout;
         let commits = leader.is_some() && !waits && view.nodes.iter().any(|node| has_committed(node, leader));
-        let shown_us = SETTLE_TIMEOUTS * evidence.max_election_timeout_us;
+        let shown = SETTLE_TIMEOUTS * evidence.max_election_timeout;
         let is_over = match self.forecast.writes {
-            ExpectedWrites::Wait { max_us, .. } => {
+            ExpectedWrites::Wait { max, .. } => {
                 // The event for the new leader's first commit may arrive before `view` shows that
                 // leader. Wait for both.
                 let is_led = self.committed.is_some()
                     && commits
                     && leader != self.forecast.leader
                     && view.history.ongoing_outage().is_none();
-                is_led || passed_us > 2 * max_us + shown_us
+                is_led || passed > 2 * max + shown
             }
-            ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => passed_us > shown_us,
+            ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => passed > shown,
         };
         if !is_over {
             return None;
@@ -195,9 +190,9 @@ impl PendingForecast {
         if !matches_projection(view, &self.projected) {
             return Some(ForecastEvaluation::Inconclusive(InconclusiveReason::Disturbed));
         }
-        let waited_us = self.committed.map_or(passed_us, |(_, at_us)| at_us - self.began_us);
-        let waited_us = if leader.is_some() && leader == self.forecast.leader { 0 } else { waited_us };
-        let mut result = evaluate_forecast(&self.forecast, ObservedOutcome { leader, commits, waited_us });
+        let waited = self.committed.map_or(passed, |(_, at)| at.since(self.began));
+        let waited = if leader.is_some() && leader == self.forecast.leader { ClusterDuration::ZERO } else { waited };
+        let mut result = evaluate_forecast(&self.forecast, ObservedOutcome { leader, commits, waited });
         if let (ForecastEvaluation::Wrong { claims, .. }, Some((winner, _))) = (&result, leader)
             && *claims == [ForecastClaim::Leader]
             && self.forecast.writes != ExpectedWrites::Continue
@@ -206,9 +201,9 @@ impl PendingForecast {
         }
         // The bounds of a forecast count from the operation, but the pause is that of the outage.
         if let ForecastEvaluation::Correct { observed, .. } | ForecastEvaluation::Wrong { observed, .. } = &mut result
-            && let Some(outage) = view.history.outages_since(self.began_us).last()
+            && let Some(outage) = view.history.outages_since(self.began).last()
         {
-            observed.waited_us = outage.outage(view.now_us).duration_us;
+            observed.waited = outage.outage(view.now).duration;
         }
         Some(result)
     }

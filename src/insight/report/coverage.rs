@@ -20,8 +20,8 @@ impl CoverageDocument {
     pub(crate) fn of(view: &ClusterView) -> Option<Self> {
         let coverage = view.coverage.as_ref()?;
         Some(Self {
-            watched_us: Number(view.watched_us()),
-            past_us: coverage.past_us.map(Number),
+            watched_us: Number(view.watched().as_micros()),
+            past_us: coverage.past.map(Number::micros),
             measured: coverage.measured.clone(),
             not_checked: coverage.not_checked.clone(),
             unconfirmed: unconfirmed(coverage),

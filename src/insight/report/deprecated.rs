@@ -59,7 +59,7 @@ impl TopLevelFields {
     pub(super) fn of_answer(view: &ClusterView, mode_left_us: Option<Number>) -> Self {
         let session = &view.session;
         Self::Answer {
-            at_us: Number(view.now_us),
+            at_us: Number(view.now.as_micros()),
             pace: view.pace.to_string(),
             stopped: view.stopped,
             leader: view.leader().map(|leader| leader.id.to_string()),
@@ -107,7 +107,7 @@ impl AnswerNodeFields {
             last_index: node.last.map(|last| Number(last.index.0)),
             last_term: node.last.map(|last| Number(last.term.0)),
             first: node.first_index.map(|first| Number(first.0)),
-            age_us: connection.and_then(|connection| connection.age_us).map(Number),
+            age_us: connection.and_then(|connection| connection.age).map(Number::micros),
             version: connection.map(|connection| safe(&connection.version)).filter(|version| !version.is_empty()),
         }
     }

@@ -41,7 +41,7 @@ impl ForecastDocument {
     pub(crate) fn of(view: &ClusterView, forecast: &Forecast) -> Self {
         let names = |nodes: &[NodeId]| nodes.iter().map(ToString::to_string).collect();
         let wait_us = match forecast.writes {
-            ExpectedWrites::Wait { min_us, max_us } => Some([min_us, max_us]),
+            ExpectedWrites::Wait { min, max } => Some([min.as_micros(), max.as_micros()]),
             ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => None,
         };
         let at_risk = forecast.at_risk.as_ref().map(|EntriesAtRisk { node, entries, accepts_writes }| RiskDocument {

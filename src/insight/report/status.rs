@@ -4,7 +4,6 @@
 //! every member, including unreachable ones. Unknown values are `null`.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use serde::Serialize;
 
@@ -331,8 +330,8 @@ impl ClusterStatus {
             engine: safe(&view.engine.name),
             hosting: session.hosting.name(),
             held: deprecated::held(session.hosting),
-            at_us: Number(view.now_us),
-            at: view.unix_us_at(view.now_us).map(|us| utc(Duration::from_micros(us))),
+            at_us: Number(view.now.as_micros()),
+            at: view.unix_time_at(view.now).map(|at| utc(at.since_start())),
             pace: view.pace.to_string(),
             stopped: view.stopped,
             leader: leader.map(|(leader, _)| leader.to_string()),
@@ -349,7 +348,7 @@ impl ClusterStatus {
             log_version: log_version.map(|log| log.version),
             log_version_waits_for: log_version.and_then(|log| log.waits_for).map(|node| node.to_string()),
             verdict: verdict.name(),
-            verdict_us: verdict.for_us().map(Number),
+            verdict_us: verdict.displayed_us().map(Number),
             applied_per_second: match verdict {
                 Verdict::Ok { per_second, .. } => per_second,
                 Verdict::Idle => Some(0.0),
@@ -358,7 +357,7 @@ impl ClusterStatus {
             writes: insight::explain(view).map(|explanation| explanation.message()),
             mode: session.mode.name(),
             mode_left_us: match session.mode {
-                SessionMode::Armed { remaining_us, .. } => Some(Number(remaining_us)),
+                SessionMode::Armed { remaining, .. } => Some(Number::micros(remaining)),
                 SessionMode::Owner | SessionMode::Observe => None,
             },
             chaos: session.chaos,
@@ -399,9 +398,9 @@ impl FaultStatus {
             number: fault.number,
             text: safe(&fault.text),
             nodes: fault.nodes.iter().map(ToString::to_string).collect(),
-            disk_delay_us: fault.disk_delay_us.map(Number),
-            since_us: Number(fault.since_us),
-            left_us: fault.remaining_us.map(Number),
+            disk_delay_us: fault.disk_delay.map(Number::micros),
+            since_us: Number(fault.since.as_micros()),
+            left_us: fault.remaining.map(Number::micros),
             by: fault.injected_by.as_deref().map(safe),
         }
     }
@@ -415,7 +414,7 @@ impl AlarmStatus {
             kind: alarm.kind.name(),
             about: alarm.about.to_string(),
             text: safe(&alarm.text),
-            since_us: Number(alarm.since_us),
+            since_us: Number(alarm.since.as_micros()),
         }
     }
 }
@@ -440,8 +439,8 @@ impl NodeStatus {
             presence: insight::presence(view, node).name(),
             reason: run_state_reason(&node.run_state),
             failure: connection.and_then(|connection| connection.failure).map(ConnectFailure::name),
-            seen_us: connection.and_then(|connection| connection.age_us).map(Number),
-            round_trip_us: connection.and_then(|connection| connection.round_trip_us).map(Number),
+            seen_us: connection.and_then(|connection| connection.age).map(Number::micros),
+            round_trip_us: connection.and_then(|connection| connection.round_trip).map(Number::micros),
             program: connection.and_then(|connection| text(&connection.version)),
             chaos: match connection {
                 Some(connection) => connection.chaos,
@@ -456,16 +455,16 @@ impl NodeStatus {
             lag: view.lag(node).map(Number),
             peers: node.followers.as_ref().map(|followers| followers.iter().map(PeerReport::of).collect()),
             bytes: Bytes::of(node),
-            sync: (node.native.is_some() || vitals.sync.p99_us.or(vitals.unsynced_us).is_some()).then(|| Sync {
-                p50_us: vitals.sync.p50_us.map(Number),
-                p99_us: vitals.sync.p99_us.map(Number),
-                waiting_us: vitals.unsynced_us.map(Number),
+            sync: (node.native.is_some() || vitals.sync.p99.or(vitals.unsynced_for).is_some()).then(|| Sync {
+                p50_us: vitals.sync.p50.map(Number::micros),
+                p99_us: vitals.sync.p99.map(Number::micros),
+                waiting_us: vitals.unsynced_for.map(Number::micros),
             }),
             database: vitals.database.map(|database| Database {
                 bytes: Number(database.bytes),
                 in_use_bytes: database.in_use_bytes.map(Number),
                 quota_bytes: database.quota_bytes.map(Number),
-                left_us: database.time_to_quota_us().map(Number),
+                left_us: database.time_to_quota().map(Number::micros),
             }),
             sources: vitals.polling.as_ref().map(|polling| polling.sources.iter().map(source).collect()),
             native: node.native.as_deref().map(NativeStatus::of).unwrap_or_default(),
@@ -576,7 +575,7 @@ impl PeerReport {
             }),
             in_flight_messages: peer.in_flight.map(|(messages, _)| Number(messages as u64)),
             in_flight_bytes: peer.in_flight.map(|(_, bytes)| Number(bytes)),
-            last_contact_us: peer.silent_us.map(Number),
+            last_contact_us: peer.silence.map(Number::micros),
             snapshot: peer.snapshot.map(|(sent, all)| [Number(sent), Number(all)]),
             counted: peer.counted,
         }

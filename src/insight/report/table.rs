@@ -36,8 +36,8 @@ impl LastColumns {
     fn cells(self, node: &NodeView) -> [String; 2] {
         match self {
             Self::Delays => {
-                let age_us = node.connection.as_ref().and_then(|connection| connection.age_us);
-                [node.vitals.sync.p99_us, age_us].map(|us| or_dash(us.map(duration)))
+                let age = node.connection.as_ref().and_then(|connection| connection.age);
+                [node.vitals.sync.p99, age].map(|time| or_dash(time.map(duration)))
             }
             Self::Messages => {
                 let metrics = node.native.as_ref().map(|report| &report.metrics);
@@ -170,11 +170,11 @@ fn session_note(view: &ClusterView) -> Option<String> {
     match &view.session.mode {
         _ if hosting != Hosting::Attached => {
             let stopped = if view.stopped { ", stopped" } else { "" };
-            Some(format!("cluster time {}, pace {}{stopped}", clock(view.now_us), view.pace))
+            Some(format!("cluster time {}, pace {}{stopped}", clock(view.now), view.pace))
         }
         SessionMode::Owner | SessionMode::Observe => None,
-        SessionMode::Armed { remaining_us, .. } => {
-            Some(format!("armed: {} for {} more", view.session.mode.name(), duration(*remaining_us)))
+        SessionMode::Armed { remaining, .. } => {
+            Some(format!("armed: {} for {} more", view.session.mode.name(), duration(*remaining)))
         }
     }
 }
@@ -193,8 +193,8 @@ fn safety_note(view: &ClusterView) -> Option<String> {
 /// Returns notes on any unusual state of a node.
 fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     let mut notes = Vec::new();
-    if let Presence::Silent { for_us } = presence(view, node) {
-        notes.push(format!("silent: no response to its leader for {}", age(for_us)));
+    if let Presence::Silent { lasted } = presence(view, node) {
+        notes.push(format!("silent: no response to its leader for {}", age(lasted)));
     }
     if let Some(reason) = run_state_reason(&node.run_state) {
         let address =
@@ -210,9 +210,9 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
     if let Some((received, all)) = node.status().and_then(|status| status.receiving) {
         notes.push(format!("receiving a snapshot, {} of {} ({}%)", size(received), size(all), percent(received, all)));
     }
-    if let Some(age_us) = node.connection.as_ref().and_then(|connection| connection.age_us).filter(|_| node.is_stale())
+    if let Some(report_age) = node.connection.as_ref().and_then(|connection| connection.age).filter(|_| node.is_stale())
     {
-        notes.push(format!("last report {} ago: its numbers may be out of date", age(age_us)));
+        notes.push(format!("last report {} ago: its numbers may be out of date", age(report_age)));
     }
     notes.into_iter().map(|text| format!("{}: {text}", node.id)).collect()
 }
@@ -230,9 +230,9 @@ fn pending_upgrade_note(view: &ClusterView) -> Option<String> {
 fn fault(fault: &ActiveFault) -> String {
     let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!(", by {}", safe(by)));
     // A fault with a time limit may be older than this console, which then does not know its start.
-    let time = match fault.remaining_us {
-        Some(left_us) => format!("{} left", duration(left_us)),
-        None => format!("since {}", clock(fault.since_us)),
+    let time = match fault.remaining {
+        Some(left) => format!("{} left", duration(left)),
+        None => format!("since {}", clock(fault.since)),
     };
     format!("fault {}: {}{by}, {time}", fault.number, safe(&fault.text))
 }

@@ -9,7 +9,7 @@ use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::Kind;
 use crate::model::Repair;
 use crate::model::coverage::Repeats;
-use crate::model::timing::SECOND_LOOK_US;
+use crate::model::timing::SECOND_LOOK;
 use crate::util::units::{age, counted};
 
 /// Events show a burst within a minute. Readings reach back ten minutes, and into earlier runs.
@@ -18,8 +18,8 @@ pub(super) fn elections(evidence: &Evidence<'_>) -> Vec<Finding> {
     let text = match (flapping(view), view.coverage.as_ref().and_then(|coverage| coverage.elections)) {
         (Some(times), _) => format!("a leader was elected at least {times} times in the last minute"),
         // The journals of native nodes tell elections from transfers, which the readings cannot.
-        (None, Some(Repeats { times, within_us })) if view.is_polled() => {
-            format!("a leader was elected at least {times} times in the last {}", age(within_us))
+        (None, Some(Repeats { times, within })) if view.is_polled() => {
+            format!("a leader was elected at least {times} times in the last {}", age(within))
         }
         (None, _) => return Vec::new(),
     };
@@ -65,7 +65,7 @@ pub(super) fn member_count(evidence: &Evidence<'_>) -> Vec<Finding> {
         let step =
             NextStep::new("list all members in --endpoints, and give a credential that may read the member list");
         let finding = Finding::new(Kind::MembersUnknown, Subject::Cluster, "the membership is unknown", step);
-        return vec![finding.confirmed_after(SECOND_LOOK_US)];
+        return vec![finding.confirmed_after(SECOND_LOOK)];
     }
     let members = view.nodes.len() as u64;
     let add = view.leader().and_then(|leader| evidence.procedure(Repair::Add, leader.id));

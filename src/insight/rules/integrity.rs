@@ -5,7 +5,7 @@ use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::Kind;
-use crate::model::timing::SECOND_LOOK_US;
+use crate::model::timing::SECOND_LOOK;
 use crate::model::{AlarmKind, ClusterView, SafetyVerdict};
 use crate::util::units::counted;
 
@@ -47,7 +47,7 @@ pub(in crate::insight) fn lost_entries(evidence: &Evidence<'_>) -> Vec<Finding> 
             (Severity::Critical, OVERWRITTEN_STEP.to_owned())
         };
         let finding = Finding::new(Kind::LostEntries, Subject::Member(id), text, evidence.logs_step(id).after(&step));
-        found.push(finding.with_severity(severity).confirmed_after(SECOND_LOOK_US));
+        found.push(finding.with_severity(severity).confirmed_after(SECOND_LOOK));
     }
     found
 }

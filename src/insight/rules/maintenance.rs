@@ -1,6 +1,8 @@
 //! Warns about certificates, disks, databases and clocks before they cause a failure. A figure that
 //! a member does not report never causes a warning.
 
+use std::time::Duration;
+
 use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Subject};
@@ -108,9 +110,10 @@ pub(super) fn clocks(evidence: &Evidence<'_>) -> Vec<Finding> {
     for node in evidence.reporting() {
         let id = node.id;
         let Some(us) = clock_offset_us(evidence, id) else { continue };
-        if us.unsigned_abs() > evidence.view.limits.max_clock_us() {
+        let offset = Duration::from_micros(us.unsigned_abs());
+        if offset > evidence.view.limits.max_clock() {
             let way = if us < 0 { "behind" } else { "ahead of" };
-            let text = format!("the clock of {id} is {} {way} the others", duration(us.unsigned_abs()));
+            let text = format!("the clock of {id} is {} {way} the others", duration(offset));
             let step = NextStep::new(format!("check time synchronization on {id}"));
             found.push(Finding::new(Kind::Clock, Subject::Member(id), text, step));
         }

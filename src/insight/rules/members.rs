@@ -6,13 +6,14 @@ use crate::insight::diagnose::reason::NodeProblem;
 use crate::insight::evidence::{Evidence, Presence, is_up_by_peers};
 use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::Kind;
-use crate::insight::maintenance::last_seen_us;
-use crate::model::timing::{FINDING_LEADER, SECOND_LOOK_US};
+use crate::insight::maintenance::time_unseen;
+use crate::model::timing::{FINDING_LEADER, SECOND_LOOK};
 use crate::model::{Bounds, ConnectFailure, NodeView, RunState};
+use crate::util::time::ClusterDuration;
 use crate::util::units::age;
 
 /// The least time that a member gets to learn of a new leader.
-const NEW_LEADER_US: u64 = 1_000_000;
+const NEW_LEADER_WAIT: ClusterDuration = ClusterDuration::from_secs(1);
 
 pub(in crate::insight) fn problems(evidence: &Evidence<'_>) -> Vec<Finding> {
     let mut problems = evidence.raft_problems();
@@ -75,11 +76,11 @@ pub(in crate::insight) fn leaders(evidence: &Evidence<'_>) -> Vec<Finding> {
                 None => format!("{id} still acts as a leader, and cannot commit"),
             };
             // Polled members are read one after the other, so both can appear to lead.
-            let wait_us = if node.vitals.polling.is_some() { SECOND_LOOK_US } else { 0 };
+            let wait = if node.vitals.polling.is_some() { SECOND_LOOK } else { ClusterDuration::ZERO };
             let finding = Finding::new(Kind::StaleLeader, Subject::Member(id), text, step());
-            found.push(finding.confirmed_after(wait_us));
+            found.push(finding.confirmed_after(wait));
         } else if !node.is_stale()
-            && node.vitals.since_leader_us.is_some()
+            && node.vitals.since_leader.is_some()
             && !evidence.is_copying_from_leader(node)
             && !is_following
         {
@@ -88,19 +89,19 @@ pub(in crate::insight) fn leaders(evidence: &Evidence<'_>) -> Vec<Finding> {
                 _ => format!("{id} follows no leader"),
             };
             // A member that says why it cannot take part will find no leader, however long it gets.
-            let wait_us = if evidence.disabling_cause(id).is_some() {
-                SECOND_LOOK_US
+            let wait = if evidence.disabling_cause(id).is_some() {
+                SECOND_LOOK
             } else {
-                NEW_LEADER_US.max(evidence.timeouts_us(FINDING_LEADER))
+                NEW_LEADER_WAIT.max(evidence.timeouts(FINDING_LEADER))
             };
             let finding = Finding::new(Kind::NoLeader, Subject::Member(id), text, step());
-            found.push(finding.confirmed_after(wait_us));
+            found.push(finding.confirmed_after(wait));
         }
     }
     found
 }
 
-fn exceeded(bounds: Bounds, value: u64) -> Option<Severity> {
+fn exceeded<T: Copy + Ord>(bounds: Bounds<T>, value: T) -> Option<Severity> {
     if bounds.critical.is_some_and(|limit| value > limit) {
         Some(Severity::Critical)
     } else if bounds.warning.is_some_and(|limit| value > limit) {
@@ -136,11 +137,11 @@ pub(in crate::insight) fn lag(evidence: &Evidence<'_>) -> Vec<Finding> {
 pub(super) fn last_seen(evidence: &Evidence<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in &evidence.view.nodes {
-        let Some(us) = last_seen_us(evidence.view, node) else { continue };
-        let Some(severity) = exceeded(evidence.view.limits.seen_us, us) else { continue };
+        let Some(unseen) = time_unseen(evidence.view, node) else { continue };
+        let Some(severity) = exceeded(evidence.view.limits.seen, unseen) else { continue };
         let id = node.id;
         let step = NextStep::new(format!("check that {id} is running, and that the leader and this console reach it"));
-        let text = format!("{id} was last seen {} ago", age(us));
+        let text = format!("{id} was last seen {} ago", age(unseen));
         found.push(Finding::new(Kind::LastSeen, Subject::Member(id), text, step).with_severity(severity));
     }
     found

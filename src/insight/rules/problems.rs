@@ -10,9 +10,10 @@ use crate::insight::kind::{Kind, Resource};
 use crate::insight::text::reason::describe_problems;
 use crate::model::hindrance::Hindrance;
 use crate::model::native_report::HALT_DISK_FULL;
-use crate::model::timing::{SECOND_LOOK_US, SUSPECT_POLL};
+use crate::model::timing::{SECOND_LOOK, SUSPECT_POLL};
 use crate::model::{Cause, ConnectFailure, FaultKind, Figure, Hosting, RunState};
 use crate::raft::NodeId;
+use crate::util::time::ClusterDuration;
 
 pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> Finding {
     let kind = kind_of(problem);
@@ -42,7 +43,7 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
     }
     let mut finding = Finding::new(kind, subject_of(node, problem), text, step)
         .with_evidence(evidence.evidence_of(node, problem))
-        .confirmed_after(confirm_us(evidence, node, problem));
+        .confirmed_after(confirm_after(evidence, node, problem));
     finding.resource = evidence.resource_of(node, problem);
     finding.remedy = evidence.remedy_of(node, problem);
     finding.problems = problems;
@@ -62,12 +63,12 @@ fn many_watchers(evidence: &Evidence<'_>, node: NodeId) -> Option<String> {
 }
 
 /// Returns how long a problem must last, if a race between two readings could produce it.
-fn confirm_us(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> u64 {
+fn confirm_after(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> ClusterDuration {
     // The sender may have begun to send only after the receiver's counters were read.
     if let NodeProblem::Blocked { from, to } = problem
-        && counters_age_us(evidence, *to) > counters_age_us(evidence, *from)
+        && counters_age(evidence, *to) > counters_age(evidence, *from)
     {
-        return evidence.timeouts_us(SUSPECT_POLL) + SECOND_LOOK_US / 4;
+        return evidence.timeouts(SUSPECT_POLL) + SECOND_LOOK / 4;
     }
     let may_be_race = match problem {
         // One late report, or a connection that is still being made, looks like these.
@@ -86,16 +87,16 @@ fn confirm_us(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> u
         }
         _ => false,
     };
-    if may_be_race { SECOND_LOOK_US } else { 0 }
+    if may_be_race { SECOND_LOOK } else { ClusterDuration::ZERO }
 }
 
-fn counters_age_us(evidence: &Evidence<'_>, node: NodeId) -> Option<u64> {
-    evidence.view.node(node)?.vitals.polling.as_ref()?.counters_age_us
+fn counters_age(evidence: &Evidence<'_>, node: NodeId) -> Option<ClusterDuration> {
+    evidence.view.node(node)?.vitals.polling.as_ref()?.counters_age
 }
 
 pub(in crate::insight) fn has_just_found_leader(evidence: &Evidence<'_>, node: NodeId) -> bool {
     let Some(node) = evidence.view.node(node) else { return false };
-    node.leader.is_some() && node.vitals.in_role_us.is_some_and(|us| us < evidence.max_election_timeout_us)
+    node.leader.is_some() && node.vitals.in_role_for.is_some_and(|held| held < evidence.max_election_timeout)
 }
 
 /// Returns the advice for a problem that needs no repair of the member itself.

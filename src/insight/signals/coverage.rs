@@ -2,6 +2,7 @@
 //! look.
 
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use super::measure::is_read_since;
 use super::series::{QUIET_MIN_MS, State};
@@ -40,7 +41,7 @@ pub(super) fn of(table: &SignalTable, evaluator: &Evaluator<'_>, session_ms: u64
     let Evaluator { view, past, now_ms, .. } = *evaluator;
     let has_past = past.since_ms < session_ms;
     let mut coverage = Coverage {
-        past_us: has_past.then(|| (now_ms - past.since_ms).min(NOTEWORTHY_MS) * 1_000),
+        past: has_past.then(|| Duration::from_millis((now_ms - past.since_ms).min(NOTEWORTHY_MS))),
         ..Coverage::default()
     };
     add_resources(evaluator, session_ms, &mut coverage);

@@ -8,9 +8,10 @@ use crate::insight::evidence::is_confirmed_by_peers;
 use crate::model::signal::{Aggregation, Form, Peers, Signal, When};
 use crate::model::{Cause, ClusterView, ConnectFailure, NodeView, RunState};
 use crate::raft::NodeId;
+use crate::util::time::{ClusterDuration, Span};
 
 /// A member that a peer has heard from within this time is there.
-const CONTACT_US: u64 = 5_000_000;
+const RECENT_CONTACT: ClusterDuration = ClusterDuration::from_secs(5);
 
 /// The outcome of one row on one member.
 #[derive(Clone, Copy, Debug)]
@@ -31,25 +32,25 @@ struct Report {
 
 /// Returns the floor of a row, or `None` if a threshold of the user turns the row off.
 fn floor(signal: &Signal, view: &ClusterView) -> Option<f64> {
-    let given_us = match signal.fault.cause {
-        Cause::SlowDisk | Cause::DiskStalls => view.limits.sync_us,
-        Cause::Clock => view.limits.clock_us,
+    let given = match signal.fault.cause {
+        Cause::SlowDisk | Cause::DiskStalls => view.limits.sync,
+        Cause::Clock => view.limits.clock,
         _ => None,
     };
-    match (given_us.map(|us| us as f64), signal.source.aggregation) {
+    match (given.map(|given| given.micros() as f64), signal.source.aggregation) {
         (Some(given), Aggregation::Above(bound)) if given > bound => return None,
         (Some(given), Aggregation::Mean) => return Some(given),
         (Some(given), Aggregation::Gauge) => return Some(given.max(signal.floor)),
         _ => {}
     }
-    let timeout_us = view.nodes.iter().filter_map(|node| node.vitals.election_timeout_us).min().unwrap_or(0);
-    Some(signal.floor.max(signal.timeout_share.unwrap_or(0.0) * timeout_us as f64))
+    let timeout = view.nodes.iter().filter_map(|node| node.vitals.election_timeout).min().unwrap_or_default();
+    Some(signal.floor.max(signal.timeout_share.unwrap_or(0.0) * timeout.as_micros() as f64))
 }
 
 /// Whether a member has stopped or does not respond, although it should.
 pub(super) fn is_away(node: &NodeView) -> bool {
     // On a lossy network, the console may fail to connect to a member that its peers still reach.
-    if node.failure() == Some(ConnectFailure::Timeout) && is_confirmed_by_peers(node, CONTACT_US) {
+    if node.failure() == Some(ConnectFailure::Timeout) && is_confirmed_by_peers(node, RECENT_CONTACT) {
         return false;
     }
     !matches!(node.run_state, RunState::Running | RunState::Connecting | RunState::Starting)

@@ -18,11 +18,12 @@ mod series;
 
 use std::cmp::Reverse;
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use super::kind::{Resource, Role};
 use crate::model::coverage::{Coverage, Repeats, Suspicion};
 use crate::model::signal::{CONSOLE, Corroboration, Fault, Form, Peers, RESTARTING, SignalTable};
-use crate::model::timing::WHY_WATCH_US;
+use crate::model::timing::WHY_WATCH;
 use crate::model::{Alarm, AlarmKind, Cause, ClusterView, ConnectFailure, Hosting, NodeView};
 use crate::raft::NodeId;
 use crate::util::units::age;
@@ -209,7 +210,7 @@ impl Evaluator<'_> {
                 Corroboration::Excluding(seconds) => {
                     // The console's own timings must be excluded by what it sees in this run.
                     let watched_ms = if signal.source.call == CONSOLE {
-                        self.view.real_us as f64 / 1e3
+                        self.view.real_now.as_micros() as f64 / 1e3
                     } else {
                         self.watched_ms(member)
                     };
@@ -307,7 +308,7 @@ impl Evaluator<'_> {
             }
             _ => false,
         };
-        if is_faint && self.watched_ms(member) >= (WHY_WATCH_US / 1_000) as f64 {
+        if is_faint && self.watched_ms(member) >= WHY_WATCH.as_millis() as f64 {
             return None;
         }
         Some(Suspicion {
@@ -338,13 +339,13 @@ impl Evaluator<'_> {
     /// Whether operators have caused the restarts that were seen lately. Only our own nodes can tell.
     fn are_restarts_planned(&self, node: &NodeView, within_ms: u64) -> bool {
         let journals = &self.view.history.journals;
-        let Some(times_us) = journals.unplanned_restarts.get(&node.id) else {
+        let Some(times) = journals.unplanned_restarts.get(&node.id) else {
             let is_being_read = node.is_running() && node.native.is_some() && !journals.unknown.contains(&node.id);
             return node.is_waiting() || (is_being_read && self.view.session.hosting == Hosting::Attached);
         };
         // A restart is seen up to a window after it has happened.
         let since_ms = self.now_ms.saturating_sub(within_ms + series::WINDOW_MS);
-        (times_us.iter().filter(|time_us| **time_us / 1_000 >= since_ms).count() as f64) < RESTARTS
+        (times.iter().filter(|time| time.as_millis() >= since_ms).count() as f64) < RESTARTS
     }
 
     /// Returns the changes of leader that most members have counted. What only one has counted is
@@ -356,8 +357,8 @@ impl Evaluator<'_> {
             let is_young =
                 self.member(outcome.member).is_some_and(|it| it.has_restarted_within(self.now_ms, series::WINDOW_MS));
             let times = if outcome.measured.state == State::Failed { outcome.measured.value as usize } else { 0 };
-            let within_us = outcome.measured.within_ms.unwrap_or(0).saturating_mul(1_000);
-            counts.push(Repeats { times: times.saturating_sub(usize::from(is_young)), within_us });
+            let within = Duration::from_millis(outcome.measured.within_ms.unwrap_or(0));
+            counts.push(Repeats { times: times.saturating_sub(usize::from(is_young)), within });
         }
         counts.sort_by_key(|count| Reverse(count.times));
         counts.get(self.view.nodes.len() / 2).copied()
@@ -368,7 +369,7 @@ impl Evaluator<'_> {
         let seen = self.past.elections.events(self.now_ms);
         let mut most = Repeats {
             times: if seen.go_on { seen.count as usize } else { 0 },
-            within_us: seen.within_ms.saturating_mul(1_000),
+            within: Duration::from_millis(seen.within_ms),
         };
         if let Some(counted) = self.counted_elections().filter(|counted| counted.times > most.times) {
             most = counted;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::DatabaseSize;
 use crate::model::growth::Growth;
 use crate::model::signal::{Aggregation, Form, Signal, Value};
+use crate::util::time::{RealTime, Span};
 
 /// Levels and rates cover this time.
 const RECENT_MS: u64 = 10_000;
@@ -284,12 +285,12 @@ impl Series {
         let newest = self.within(now_ms, 2 * GROWTH_STEP_MS).next_back()?;
         let mut growth = Growth::default();
         for sample in self.within(now_ms, GROWTH_MS) {
-            growth.add(sample.at_ms.saturating_mul(1_000), sample.sum as u64);
+            growth.add(RealTime::from_millis(sample.at_ms), sample.sum as u64);
         }
         let bytes = newest.sum as u64;
-        let growth = growth.sustained(newest.at_ms.saturating_mul(1_000), bytes);
+        let growth = growth.sustained(RealTime::from_millis(newest.at_ms), bytes);
         let size = DatabaseSize { bytes, in_use_bytes: None, quota_bytes: Some(newest.count as u64), growth };
-        Some(match size.time_to_quota_us() {
+        Some(match size.time_to_quota().map(Span::micros) {
             Some(us) if us as f64 <= longest_us => Measured::new(State::Failed, us as f64),
             _ => Measured::new(State::Passed, 0.0),
         })

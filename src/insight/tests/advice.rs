@@ -1,6 +1,7 @@
 //! Destructive advice is given only with evidence, on every engine.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::engine::{ENGINES, EngineDescriptor, EngineOptions, consul, etcd, nats, nomad, vault};
 use crate::insight::group_list::GroupAssessor;
@@ -11,6 +12,7 @@ use crate::model::{
 };
 use crate::raft::{Configuration, Index, NodeId};
 use crate::support::views::{change, healthy};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 /// Returns three nodes led by n3. `None` selects the native engine.
 fn cluster(engine: Option<&'static EngineDescriptor>) -> ClusterView {
@@ -27,11 +29,12 @@ fn advice(view: &ClusterView) -> String {
 }
 
 fn disconnect(view: &mut ClusterView, index: usize, failure: ConnectFailure) {
-    view.nodes[index].run_state = RunState::Unreachable { since_us: 1, reason: "no connection".into() };
+    view.nodes[index].run_state =
+        RunState::Unreachable { since: RealTime::from_micros(1), reason: "no connection".into() };
     view.nodes[index].connection = Some(ConnectionInfo {
         address: "host:1".into(),
         failure: Some(failure),
-        age_us: Some(9_000_000),
+        age: Some(Duration::from_secs(9)),
         ..ConnectionInfo::default()
     });
 }
@@ -65,10 +68,11 @@ fn removal_is_offered_only_if_member_is_unreachable_and_leader_lost_contact() {
 fn member_that_peers_call_active_is_frozen_if_its_leader_receives_nothing() {
     for (silent_ticks, step) in [(0, "its peers still hear from it"), (500, "it is frozen")] {
         let mut view = cluster(Some(&etcd::ENGINE));
-        view.real_us += 30_000_000;
+        view.real_now += Duration::from_secs(30);
         change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = silent_ticks);
         disconnect(&mut view, 0, ConnectFailure::NoAnswer);
-        view.nodes[0].connection.as_mut().unwrap().indirect.peers = Some(PeerContact::Within(5_000_000));
+        view.nodes[0].connection.as_mut().unwrap().indirect.peers =
+            Some(PeerContact::Within(ClusterDuration::from_secs(5)));
         assert!(advice(&view).contains(step), "{}", advice(&view));
     }
 }
@@ -130,7 +134,7 @@ fn each_of_two_faults_gets_its_step() {
     let mut view = cluster(None);
     change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 500);
     disconnect(&mut view, 0, ConnectFailure::Refused);
-    view.nodes[1].vitals.sync.p99_us = Some(900_000);
+    view.nodes[1].vitals.sync.p99 = Some(Duration::from_millis(900));
     let text = advice(&view);
     assert!(text.starts_with("start n1") && text.contains("why the disk of n2 is slow"), "{text}");
 }
@@ -154,7 +158,7 @@ fn pending_label() -> MemberLabel {
 fn every_step_for_a_member_that_is_down_leads_to_its_log() {
     type Fault = fn(&mut ClusterView);
     let faults: [(&str, Fault); 9] = [
-        ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at_us: 1 }),
+        ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) }),
         ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: "a reason".into() }),
         ("refuses connections", |view| disconnect(view, 0, ConnectFailure::Refused)),
         ("times out", |view| disconnect(view, 0, ConnectFailure::Timeout)),
@@ -225,7 +229,7 @@ fn slow_server_is_relieved_of_the_groups_that_it_leads() {
         });
     }
     let mut assessor = GroupAssessor::new(Limits::default());
-    assessor.begin(0, None);
+    assessor.begin(ClusterTime::ZERO, None);
     assessor.add(ClusterView { name: "MY ORDERS".into(), ..view.clone() });
     let groups = Ok(Arc::new(assessor.finish()));
     for (slow, successor) in [(&[3][..], Some("n1")), (&[3, 1], Some("n2")), (&[1], None), (&[3, 1, 2], None)] {

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::insight::{HistoryTracker, Reason, diagnose_topic};
 use crate::model::{
@@ -17,6 +18,7 @@ use crate::support::views::{
     attached, broken_disks, busy, change, election, fresh, healthy, leader_without_contact, partitioned, stopped,
     term_runs,
 };
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 /// Returns `view` with `change` applied.
 fn with(mut view: ClusterView, change: impl FnOnce(&mut ClusterView)) -> ClusterView {
@@ -31,19 +33,19 @@ fn node(view: ClusterView, number: usize, report: impl FnOnce(&mut NativeReport)
 
 fn crashed(mut view: ClusterView, nodes: &[usize]) -> ClusterView {
     for node in nodes {
-        view.nodes[node - 1].run_state = RunState::Crashed { at_us: 1 };
+        view.nodes[node - 1].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
     }
     view
 }
 
-/// Returns three running nodes that have had no leader for `since_us`.
-fn leaderless(since_us: u64) -> ClusterView {
+/// Returns three running nodes that have had no leader for `since`.
+fn leaderless(since: ClusterTime) -> ClusterView {
     let mut view = healthy(3);
     for one in &mut view.nodes {
         change(one, |report| {
             report.status.role = Role::Follower;
             report.status.leader = None;
-            report.metrics.since_leader_us = since_us;
+            report.metrics.since_leader_us = since.as_micros();
         });
     }
     view
@@ -91,10 +93,10 @@ fn past(mut view: ClusterView, past: ClusterHistory) -> ClusterView {
 }
 
 fn led(leaders: &[(u64, u64, u64)]) -> ClusterHistory {
-    let one = |(term, leader, since_us): &(u64, u64, u64)| PastLeader {
+    let one = |(term, leader, since): &(u64, u64, u64)| PastLeader {
         term: Term(*term),
         leader: NodeId(*leader),
-        since_us: *since_us,
+        since: ClusterTime::from_micros(*since),
     };
     ClusterHistory { leaders: leaders.iter().map(one).collect(), ..ClusterHistory::default() }
 }
@@ -108,12 +110,14 @@ fn write_cases() -> Vec<Case> {
     };
     let unreachable = |view: &mut ClusterView| {
         for node in &mut view.nodes {
-            node.run_state = RunState::Unreachable { since_us: 0, reason: "connection refused".into() };
-            node.connection.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
+            node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "connection refused".into() };
+            node.connection.as_mut().expect("the node should have connection details").age =
+                Some(Duration::from_secs(8));
         }
     };
     let unheard = |view: &mut ClusterView| {
-        view.nodes[2].connection.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
+        view.nodes[2].connection.as_mut().expect("the node should have connection details").age =
+            Some(Duration::from_secs(8));
         for index in [0, 1, 3, 4] {
             change(&mut view.nodes[index], |report| report.metrics.uncommitted_us = Some(4_000_000));
         }
@@ -151,46 +155,51 @@ fn write_cases() -> Vec<Case> {
 }
 
 fn disrupted() -> ClusterView {
-    let returned = Some(Return { term: Term(8), at_us: 2_000_000 });
+    let returned = Some(Return { term: Term(8), at: ClusterTime::from_secs(2) });
     let lone_candidates = vec![LoneCandidate { node: NodeId(1), leader: NodeId(3), term: Term(3), returned }];
-    ClusterView { history: Arc::new(ClusterHistory { lone_candidates, ..led(&[(3, 3, 1)]) }), ..leaderless(250_000) }
+    ClusterView {
+        history: Arc::new(ClusterHistory { lone_candidates, ..led(&[(3, 3, 1)]) }),
+        ..leaderless(ClusterTime::from_millis(250))
+    }
 }
 
 fn election_cases() -> Vec<Case> {
-    let split = with(leaderless(900_000), |view| {
+    let split = with(leaderless(ClusterTime::from_millis(900)), |view| {
         for one in &mut view.nodes {
             change(one, |report| report.metrics.recent.campaigns = 4);
         }
     });
-    let refused = node(leaderless(250_000), 1, |report| candidate(report, &[2, 3]));
+    let refused = node(leaderless(ClusterTime::from_millis(250)), 1, |report| candidate(report, &[2, 3]));
     let refused = node(refused, 2, |report| refuses(report, 1, VoteRefusal::AlreadyVoted(NodeId(3))));
     let refused = node(refused, 3, |report| refuses(report, 1, VoteRefusal::JustStarted));
-    let newest = node(leaderless(900_000), 2, |report| {
+    let newest = node(leaderless(ClusterTime::from_millis(900)), 2, |report| {
         report.status.last = LogPosition::new(135, 7);
         report.status.quarantined = true;
     });
-    let doubtful = node(leaderless(900_000), 2, |report| {
+    let doubtful = node(leaderless(ClusterTime::from_millis(900)), 2, |report| {
         report.status.quarantined = true;
         refuses(report, 3, VoteRefusal::Quarantined);
     });
     let stepping = |why: StepDownReason| {
         let led = |term| LedTerm { term: Term(term), ended: Some(why) };
-        let view = node(leaderless(900_000), 1, |report| report.metrics.recent.led = vec![led(5), led(7)]);
+        let view = node(leaderless(ClusterTime::from_millis(900)), 1, |report| {
+            report.metrics.recent.led = vec![led(5), led(7)]
+        });
         node(view, 2, |report| report.metrics.recent.led = vec![led(6)])
     };
-    let disks = with(leaderless(900_000), |view| {
+    let disks = with(leaderless(ClusterTime::from_millis(900)), |view| {
         for index in [0, 1] {
             change(&mut view.nodes[index], |report| report.metrics.unsynced_us = Some(20_000_000));
         }
     });
     vec![
         ("an election", election(), ""),
-        ("nothing happens yet", leaderless(250_000), ""),
+        ("nothing happens yet", leaderless(ClusterTime::from_millis(250)), ""),
         ("a node was never heard", fresh(), ""),
         ("voters refuse", refused, ""),
         ("split votes", split, ""),
         ("a node that campaigned alone has returned", disrupted(), ""),
-        ("votes are lost", lossy(leaderless(900_000)), ""),
+        ("votes are lost", lossy(leaderless(ClusterTime::from_millis(900))), ""),
         ("votes wait for disks", disks, ""),
         ("who has the newest log may not lead", crashed(newest, &[3]), ""),
         ("one is down, one in quarantine", crashed(doubtful, &[1]), ""),
@@ -206,11 +215,11 @@ fn node_cases() -> Vec<Case> {
         report.metrics.recent.replaced = vec![ReplacedRun { from, to, by: Some(NodeId(3)), term: Term(7) }];
     });
     let catches_up = with(follower(|one| one.match_index = Index(35)), |view| {
-        let lag = PeakLag { node: NodeId(1), at_us: view.now_us - 1_000_000, entries: 600 };
+        let lag = PeakLag { node: NodeId(1), at: view.now.saturating_sub(ClusterDuration::from_secs(1)), entries: 600 };
         view.history = Arc::new(ClusterHistory { lags: vec![lag], ..ClusterHistory::default() });
     });
     let only_here = with(attached(), |view| {
-        view.nodes[0].run_state = RunState::Unreachable { since_us: 0, reason: "connection refused".into() };
+        view.nodes[0].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "connection refused".into() };
     });
     vec![
         ("in step", healthy(3), "n1"),
@@ -274,10 +283,10 @@ fn topic_cases() -> Vec<Case> {
     });
     let interrupted = Interruption {
         logged: None,
-        began_us: 30_000_000,
-        noticed_us: Some(30_250_000),
-        elected_us: Some(30_400_000),
-        ended_us: Some(30_450_000),
+        began: ClusterTime::from_secs(30),
+        noticed: Some(ClusterTime::from_millis(30_250)),
+        elected: Some(ClusterTime::from_millis(30_400)),
+        ended: Some(ClusterTime::from_millis(30_450)),
         view: Arc::new(crashed(healthy(3), &[1, 2])),
     };
     vec![
@@ -309,7 +318,7 @@ fn topic_cases() -> Vec<Case> {
 fn polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     let mut view = healthy(3);
     for node in &mut view.nodes {
-        let polling = Polling { interval_us: 500_000, is_warm: true, ..Polling::default() };
+        let polling = Polling { interval: Duration::from_millis(500), is_warm: true, ..Polling::default() };
         node.native = None;
         node.followers = None;
         node.environment = NodeEnvironment::default();
@@ -325,7 +334,7 @@ fn polled_cases() -> Vec<Case> {
         view.nodes.truncate(1);
         view.members = Configuration::unknown();
         view.nodes[0].leader = None;
-        view.nodes[0].vitals.since_leader_us = Some(9_000_000);
+        view.nodes[0].vitals.since_leader = Some(ClusterDuration::from_secs(9));
     };
     vec![
         ("too little is reported", polled(|_| {}), ""),
@@ -342,8 +351,8 @@ fn idle_polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
     let view = polled(|view| {
         for vitals in view.nodes.iter_mut().map(|node| &mut node.vitals) {
             vitals.backlog = Backlog::Empty;
-            vitals.since_leader_us = Some(0);
-            vitals.in_role_us = Some(60_000_000);
+            vitals.since_leader = Some(ClusterDuration::ZERO);
+            vitals.in_role_for = Some(ClusterDuration::from_secs(60));
             vitals.database = Some(DatabaseSize { bytes: 1, in_use_bytes: None, quota_bytes: None, growth: None });
         }
     });
@@ -351,7 +360,7 @@ fn idle_polled(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
 }
 
 fn refuse_connections(node: &mut NodeView) {
-    node.run_state = RunState::Unreachable { since_us: 0, reason: "connection refused".into() };
+    node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "connection refused".into() };
 }
 
 #[test]
@@ -414,36 +423,40 @@ fn every_diagnosis_matches_golden_file() {
     );
 }
 
-fn cluster_event(at_us: u64, kind: EventKind) -> ClusterEvent {
+fn cluster_event(at: ClusterTime, kind: EventKind) -> ClusterEvent {
     let event = Event { term: Term(8), cause: Cause::Tick, kind };
-    ClusterEvent { number: 1, at_us, kind: ClusterEventKind::Node { node: NodeId(1), event } }
+    ClusterEvent { number: 1, at, kind: ClusterEventKind::Node { node: NodeId(1), event } }
 }
 
 #[test]
 fn finished_outage_is_split_into_phases() {
     let mut history = HistoryTracker::default();
-    let mut see = |mut view: ClusterView, now_us: u64, events: &[(u64, EventKind)]| {
-        for (at_us, kind) in events {
-            history.record_event(&cluster_event(*at_us, kind.clone()));
+    let mut see = |mut view: ClusterView, now: ClusterTime, events: &[(u64, EventKind)]| {
+        for (at, kind) in events {
+            history.record_event(&cluster_event(ClusterTime::from_micros(*at), kind.clone()));
         }
-        view.now_us = now_us;
+        view.now = now;
         view.session.hosting = crate::model::Hosting::Attached;
         let ended = history.record_view(&mut view);
-        (view, ended.map(|outage| outage.outage(now_us)))
+        (view, ended.map(|outage| outage.outage(now)))
     };
     let committed = |index| EventKind::Committed { index: Index(index) };
-    see(healthy(3), 1_000_000, &[(990_000, committed(130))]);
-    let down = || crashed(leaderless(250_000), &[3]);
-    see(down(), 1_250_000, &[]);
+    see(healthy(3), ClusterTime::from_secs(1), &[(990_000, committed(130))]);
+    let down = || crashed(leaderless(ClusterTime::from_millis(250)), &[3]);
+    see(down(), ClusterTime::from_millis(1_250), &[]);
     let campaign = EventKind::BecamePreCandidate { campaign_term: Term(8) };
-    see(down(), 1_300_000, &[(1_280_000, campaign)]);
-    let (view, reported) =
-        see(healthy(3), 1_500_000, &[(1_400_000, EventKind::BecameLeader), (1_450_000, committed(131))]);
+    see(down(), ClusterTime::from_millis(1_300), &[(1_280_000, campaign)]);
+    let (view, reported) = see(
+        healthy(3),
+        ClusterTime::from_millis(1_500),
+        &[(1_400_000, EventKind::BecameLeader), (1_450_000, committed(131))],
+    );
     let Reason::Interrupted { outage, .. } = diagnose_topic(&view, Topic::Outage).reason else {
         panic!("{:?}", view.history)
     };
-    let parts = (outage.duration_us, outage.detect_us, outage.elect_us, outage.commit_us);
-    assert_eq!(parts, (450_000, Some(280_000), Some(120_000), Some(50_000)));
+    let parts = (outage.duration, outage.detect, outage.elect, outage.commit);
+    let ms = ClusterDuration::from_millis;
+    assert_eq!(parts, (ms(450), Some(ms(280)), Some(ms(120)), Some(ms(50))));
     assert_eq!(reported, Some(outage), "the outage should be reported when it ends");
     assert_eq!(outage.to_string(), "450ms (detect 280ms, elect 120ms, first commit 50ms)");
 }
@@ -453,10 +466,11 @@ fn leader_and_outage_history_stays_bounded_over_many_elections() {
     let mut history = HistoryTracker::default();
     let mut view = healthy(3);
     for round in 0..500u64 {
-        let mut now = if round % 2 == 0 { healthy(3) } else { crashed(leaderless(250_000), &[3]) };
-        now.now_us = round * 1_000_000;
+        let mut now =
+            if round % 2 == 0 { healthy(3) } else { crashed(leaderless(ClusterTime::from_millis(250)), &[3]) };
+        now.now = ClusterTime::from_micros(round * 1_000_000);
         change(&mut now.nodes[2], |report| report.status.hard_state.current_term = Term(round + 1));
-        history.record_event(&cluster_event(now.now_us, EventKind::BecameLeader));
+        history.record_event(&cluster_event(now.now, EventKind::BecameLeader));
         history.record_view(&mut now);
         view = now;
     }

@@ -1,10 +1,13 @@
 //! Tests for the list of findings, and for the event log that compares two lists.
 
+use std::time::Duration;
+
 use super::outages::polled;
 use crate::insight::{Kind, ProblemLog, Resource, Severity, assess, link};
 use crate::model::{Alarm, AlarmKind, Cause, ClusterEventKind, ClusterView, Hosting, LinkTraffic, RunState, Topic};
 use crate::raft::{Index, LogPosition, NodeId};
 use crate::support::views::{change, healthy, replacing};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 fn attached() -> ClusterView {
     let mut view = healthy(3);
@@ -29,8 +32,8 @@ fn kinds_have_distinct_names() {
 #[test]
 fn slow_disk_is_one_finding_however_it_is_measured() {
     let mut view = attached();
-    view.nodes[0].vitals.recent_sync_us = Some(200_000);
-    view.nodes[0].vitals.sync.p99_us = Some(600_000);
+    view.nodes[0].vitals.recent_sync = Some(Duration::from_millis(200));
+    view.nodes[0].vitals.sync.p99 = Some(Duration::from_millis(600));
     report(&mut view, 1, Cause::SlowCommits);
     report(&mut view, 2, Cause::SlowRequests);
     let findings = assess(&view, None).findings;
@@ -45,13 +48,13 @@ fn slow_disk_is_one_finding_however_it_is_measured() {
 #[test]
 fn threshold_of_the_user_alone_decides_whether_a_disk_is_slow() {
     let mut view = attached();
-    view.nodes[0].vitals.recent_sync_us = Some(200_000);
-    view.nodes[0].vitals.sync.p99_us = Some(250_000);
+    view.nodes[0].vitals.recent_sync = Some(Duration::from_millis(200));
+    view.nodes[0].vitals.sync.p99 = Some(Duration::from_millis(250));
     report(&mut view, 1, Cause::SlowCommits);
-    for (sync_us, is_slow) in [(None, true), (Some(2_000_000), false), (Some(240_000), true)] {
-        view.limits.sync_us = sync_us;
+    for (sync, is_slow) in [(None, true), (Some(2_000_000), false), (Some(240_000), true)] {
+        view.limits.sync = sync.map(Duration::from_micros);
         let answer = crate::insight::answer(&view, None, Topic::Writes);
-        assert_eq!(answer.headline.contains("slow"), is_slow, "{sync_us:?}: {}", answer.headline);
+        assert_eq!(answer.headline.contains("slow"), is_slow, "{sync:?}: {}", answer.headline);
         assert_eq!(answer.reason.problems().is_empty(), !is_slow);
     }
 }
@@ -62,9 +65,9 @@ fn worst_finding_comes_first_and_a_risk_explains_no_symptom() {
     view.nodes[0].environment.certificate_days = Some(-1);
     report(&mut view, 1, Cause::Stuck);
     assert_eq!(kinds(&view), [Kind::Stuck, Kind::Certificate]);
-    view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
+    view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
     assert_eq!(kinds(&view), [Kind::Down]);
-    view.nodes[1].run_state = RunState::Crashed { at_us: 1 };
+    view.nodes[1].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
     assert_eq!(kinds(&view), [Kind::WritesStalled]);
 }
 
@@ -82,7 +85,11 @@ fn log(seconds: u64, edit: impl Fn(u64, &mut ClusterView)) -> Vec<String> {
     let mut log = ProblemLog::default();
     let mut lines = Vec::new();
     for second in 0..seconds {
-        let mut view = ClusterView { now_us: second * 1_000_000, real_us: second * 1_000_000, ..attached() };
+        let mut view = ClusterView {
+            now: ClusterTime::from_micros(second * 1_000_000),
+            real_now: RealTime::from_micros(second * 1_000_000),
+            ..attached()
+        };
         edit(second, &mut view);
         for event in log.update(&mut view) {
             let ClusterEventKind::Finding { text, .. } = event else { panic!("{event:?}") };
@@ -96,7 +103,7 @@ fn log(seconds: u64, edit: impl Fn(u64, &mut ClusterView)) -> Vec<String> {
 fn figure_that_hovers_at_its_limit_is_one_problem() {
     let lines = log(200, |second, view| {
         if (10..=100).contains(&second) && second % 30 == 10 {
-            view.nodes[0].vitals.sync.p99_us = Some(510_000);
+            view.nodes[0].vitals.sync.p99 = Some(Duration::from_millis(510));
         }
     });
     let ended = "161: the disk of n1 is no longer slow after 1m30s, in which it came back 3 times";
@@ -107,7 +114,7 @@ fn figure_that_hovers_at_its_limit_is_one_problem() {
 fn problem_of_a_member_does_not_end_while_the_member_is_away() {
     let lines = log(60, |second, view| match second {
         0..5 => report(view, 1, Cause::Defragmenting),
-        5..40 => view.nodes[0].run_state = RunState::Crashed { at_us: 1 },
+        5..40 => view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) },
         _ => {}
     });
     assert_eq!(lines, ["0: n1 is defragmenting", "43: n1 has finished defragmenting after 4.0s"]);
@@ -116,7 +123,7 @@ fn problem_of_a_member_does_not_end_while_the_member_is_away() {
 #[test]
 fn symptom_that_outlasts_its_fault_for_a_moment_is_not_logged() {
     let lines = log(30, |second, view| match second {
-        0..5 => view.nodes[0].run_state = RunState::Crashed { at_us: 1 },
+        0..5 => view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) },
         5 | 20 => report(view, 1, Cause::CatchingUp),
         _ => {}
     });
@@ -134,38 +141,38 @@ fn member_without_a_leader_is_reported_only_after_a_second_look() {
 }
 
 /// Returns a cluster in which n3 has counted no bytes from n1 for 9 s.
-fn silent_link(now_us: u64, receiver_age_us: u64) -> ClusterView {
-    let traffic = |peer, silent_us| LinkTraffic {
+fn silent_link(now: ClusterTime, receiver_age: ClusterDuration) -> ClusterView {
+    let traffic = |peer, silence| LinkTraffic {
         peer: NodeId(peer),
         received_bytes: 1,
         sent_bytes: 1,
-        silent_us,
-        received_within_us: None,
-        sending_us: 9_000_000,
+        silence,
+        received_within: None,
+        sending_for: ClusterDuration::from_secs(9),
     };
-    let mut view = polled(now_us, 3, 7);
-    view.nodes[0].vitals.traffic = vec![traffic(3, 0)];
-    view.nodes[0].vitals.polling.as_mut().unwrap().counters_age_us = Some(100);
-    view.nodes[2].vitals.traffic = vec![traffic(1, 9_000_000)];
-    view.nodes[2].vitals.polling.as_mut().unwrap().counters_age_us = Some(receiver_age_us);
+    let mut view = polled(now, 3, 7);
+    view.nodes[0].vitals.traffic = vec![traffic(3, ClusterDuration::ZERO)];
+    view.nodes[0].vitals.polling.as_mut().unwrap().counters_age = Some(ClusterDuration::from_micros(100));
+    view.nodes[2].vitals.traffic = vec![traffic(1, ClusterDuration::from_secs(9))];
+    view.nodes[2].vitals.polling.as_mut().unwrap().counters_age = Some(receiver_age);
     view
 }
 
 #[test]
 fn link_is_not_blocked_if_a_long_sync_explains_its_silence() {
-    for (sync_us, is_broken) in [(300_000, true), (8_500_000, false)] {
-        let mut view = silent_link(10_000_000, 200);
-        view.nodes[0].vitals.sync.p99_us = Some(sync_us);
+    for (sync, is_broken) in [(300_000, true), (8_500_000, false)] {
+        let mut view = silent_link(ClusterTime::from_secs(10), ClusterDuration::from_micros(200));
+        view.nodes[0].vitals.sync.p99 = Some(Duration::from_micros(sync));
         assert_eq!(link(&view, NodeId(1), NodeId(3)).is_broken, is_broken);
     }
 }
 
 #[test]
 fn link_is_not_blocked_if_the_receiver_has_since_begun_to_follow_the_sender() {
-    for (following_us, is_broken) in [(300, true), (100, false)] {
-        let mut view = silent_link(10_000_000, 200);
+    for (following, is_broken) in [(300, true), (100, false)] {
+        let mut view = silent_link(ClusterTime::from_secs(10), ClusterDuration::from_micros(200));
         view.nodes[2].leader = Some(NodeId(1));
-        view.nodes[2].vitals.in_role_us = Some(following_us);
+        view.nodes[2].vitals.in_role_for = Some(ClusterDuration::from_micros(following));
         assert_eq!(link(&view, NodeId(1), NodeId(3)).is_broken, is_broken);
     }
 }
@@ -174,8 +181,11 @@ fn link_is_not_blocked_if_the_receiver_has_since_begun_to_follow_the_sender() {
 fn blocked_link_stays_listed_whichever_end_was_read_last() {
     let mut log = ProblemLog::default();
     let mut listed = Vec::new();
-    for (look, receiver_age_us) in (0..).zip([200, 0, 200, 200, 0, 200]) {
-        let mut view = silent_link(10_000_000 + look * 100_000, receiver_age_us);
+    for (look, receiver_age) in (0..).zip([200, 0, 200, 200, 0, 200]) {
+        let mut view = silent_link(
+            ClusterTime::from_micros(10_000_000 + look * 100_000),
+            ClusterDuration::from_micros(receiver_age),
+        );
         log.update(&mut view);
         listed.push(kinds(&view).contains(&Kind::LinkDown));
     }
@@ -186,7 +196,7 @@ fn blocked_link_stays_listed_whichever_end_was_read_last() {
 fn replica_that_copies_from_the_leader_is_catching_up_although_it_names_no_leader() {
     let mut view = attached();
     view.nodes[0].leader = None;
-    view.nodes[0].vitals.since_leader_us = Some(60_000_000);
+    view.nodes[0].vitals.since_leader = Some(ClusterDuration::from_secs(60));
     view.nodes[0].vitals.polling = Some(crate::model::Polling::default());
     assert_eq!(kinds(&view), [Kind::NoLeader]);
     report(&mut view, 1, Cause::CatchingUp);
@@ -208,8 +218,8 @@ fn node_that_only_a_learner_refuses_is_not_to_be_replaced() {
 }
 
 /// Returns five polled members, of which the first has committed entry 340 and has a log up to `last`.
-fn with_short_log(now_us: u64, last: u64, leader_last: u64) -> ClusterView {
-    let mut view = polled(now_us, 3, 7);
+fn with_short_log(now: ClusterTime, last: u64, leader_last: u64) -> ClusterView {
+    let mut view = polled(now, 3, 7);
     for (node, (last, commit)) in
         view.nodes.iter_mut().zip([(last, 340)].into_iter().chain([(leader_last, leader_last); 4]))
     {
@@ -228,7 +238,7 @@ fn log_that_ends_before_the_commit_index_is_critical_unless_the_leader_has_the_e
         (17, 400, true, None),
         (340, 340, false, None),
     ] {
-        let mut view = with_short_log(1, last, leader_last);
+        let mut view = with_short_log(ClusterTime::from_micros(1), last, leader_last);
         if is_copying {
             report(&mut view, 1, Cause::CatchingUp);
         }
@@ -244,7 +254,7 @@ fn one_reading_of_a_short_log_is_no_finding() {
         let mut log = ProblemLog::default();
         let mut is_found = false;
         for (second, last) in (1..).zip(lasts) {
-            let mut view = with_short_log(second * 1_000_000, last, 340);
+            let mut view = with_short_log(ClusterTime::from_micros(second * 1_000_000), last, 340);
             log.update(&mut view);
             is_found |= kinds(&view).contains(&Kind::LostEntries);
         }
@@ -257,8 +267,8 @@ fn member_that_says_why_it_has_no_leader_gets_no_time_to_find_one() {
     for cause in Cause::ALL.iter().copied().filter(|cause| cause.disables()) {
         let mut log = ProblemLog::default();
         for second in 1..=3 {
-            let mut view = polled(second * 1_000_000, 3, 7);
-            view.nodes.iter_mut().for_each(|node| node.vitals.election_timeout_us = Some(4_000_000));
+            let mut view = polled(ClusterTime::from_micros(second * 1_000_000), 3, 7);
+            view.nodes.iter_mut().for_each(|node| node.vitals.election_timeout = Some(ClusterDuration::from_secs(4)));
             view.nodes[0].leader = None;
             report(&mut view, 1, cause);
             log.update(&mut view);

@@ -8,6 +8,7 @@ use crate::model::{
 use crate::raft::{Cause, Event, EventKind, Index, LogPosition, NodeId, Term, TermRun};
 use crate::support::probes::{probe, silence};
 use crate::support::views::{change, healthy, leader};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 fn forecast_for(view: &ClusterView, line: &str) -> Option<Forecast> {
     forecast(view, &grammar::parse(line).expect("the operation should parse"))
@@ -19,7 +20,7 @@ fn names(nodes: &[NodeId]) -> String {
 
 fn crashed(mut view: ClusterView, nodes: &[usize]) -> ClusterView {
     for node in nodes {
-        view.nodes[node - 1].run_state = RunState::Crashed { at_us: 0 };
+        view.nodes[node - 1].run_state = RunState::Crashed { at: RealTime::ZERO };
     }
     view
 }
@@ -95,25 +96,25 @@ fn forecast_of_leader_loss_lists_unreplicated_entries_as_at_risk() {
 #[test]
 fn forecast_is_right_only_if_outcome_matches() {
     let view = healthy(5);
-    let seen = |leader: Option<(u64, u64)>, commits, waited_us| ObservedOutcome {
+    let seen = |leader: Option<(u64, u64)>, commits, waited| ObservedOutcome {
         leader: leader.map(|(node, term)| (NodeId(node), Term(term))),
         commits,
-        waited_us,
+        waited,
     };
     for (line, seen, name) in [
-        ("crash leader", seen(Some((4, 8)), true, 200_000), "right"),
-        ("crash leader", seen(None, false, 9_000_000), "wrong"),
-        ("crash n1", seen(Some((3, 7)), true, 0), "right"),
-        ("crash n1", seen(Some((4, 8)), true, 200_000), "wrong"),
-        ("crash all", seen(None, false, 2_000_000), "right"),
-        ("crash all", seen(Some((3, 7)), true, 0), "wrong"),
-        ("loss all 40%", seen(None, false, 0), "undecided"),
+        ("crash leader", seen(Some((4, 8)), true, ClusterDuration::from_millis(200)), "right"),
+        ("crash leader", seen(None, false, ClusterDuration::from_secs(9)), "wrong"),
+        ("crash n1", seen(Some((3, 7)), true, ClusterDuration::ZERO), "right"),
+        ("crash n1", seen(Some((4, 8)), true, ClusterDuration::from_millis(200)), "wrong"),
+        ("crash all", seen(None, false, ClusterDuration::from_secs(2)), "right"),
+        ("crash all", seen(Some((3, 7)), true, ClusterDuration::ZERO), "wrong"),
+        ("loss all 40%", seen(None, false, ClusterDuration::ZERO), "undecided"),
     ] {
         let forecast = forecast_for(&view, line).expect("the operation should have a forecast");
         assert_eq!(evaluate_forecast(&forecast, seen).name(), name, "{line}: {seen:?}");
     }
     let forecast = forecast_for(&view, "crash leader").expect("the operation should have a forecast");
-    let late = evaluate_forecast(&forecast, seen(Some((4, 8)), true, 4_000_000));
+    let late = evaluate_forecast(&forecast, seen(Some((4, 8)), true, ClusterDuration::from_secs(4)));
     assert!(matches!(late, ForecastEvaluation::Correct { in_time: Some(false), .. }), "{late:?}");
 }
 
@@ -128,13 +129,13 @@ fn after_failover() -> ClusterView {
         report.status.terms.push(TermRun { first: Index(132), term: Term(8) });
     });
     view.nodes[3] = next;
-    view.now_us += 400_000;
+    view.now += ClusterDuration::from_millis(400);
     view
 }
 
-fn committed(at_us: u64) -> ClusterEvent {
+fn committed(at: ClusterTime) -> ClusterEvent {
     let event = Event { term: Term(8), cause: Cause::Tick, kind: EventKind::Committed { index: Index(132) } };
-    ClusterEvent { number: 1, at_us, kind: ClusterEventKind::Node { node: NodeId(4), event } }
+    ClusterEvent { number: 1, at, kind: ClusterEventKind::Node { node: NodeId(4), event } }
 }
 
 #[test]
@@ -144,15 +145,15 @@ fn tracker_counts_right_wrong_and_inconclusive_forecasts() {
     let mut tracker = ForecastTracker::default();
     assert!(tracker.start(1, &before, &crash).is_some());
     assert_eq!(tracker.record_view(&mut before.clone()), None, "the forecast should still be pending");
-    tracker.record_event(&committed(before.now_us + 310_000));
+    tracker.record_event(&committed(before.now + ClusterDuration::from_millis(310)));
     let past = tracker.record_view(&mut after_failover()).expect("the forecast should be decided");
     let Some(ForecastEvaluation::Correct { observed, in_time: Some(true) }) = past.result else { panic!("{past:?}") };
-    assert_eq!((observed.leader, observed.waited_us), (Some((NodeId(4), Term(8))), 310_000));
+    assert_eq!((observed.leader, observed.waited), (Some((NodeId(4), Term(8))), ClusterDuration::from_millis(310)));
 
     // The forecast is wrong if no new leader is ever elected.
     tracker.start(2, &before, &crash);
     let mut after = crashed(healthy(5), &[3]);
-    after.now_us += 60_000_000;
+    after.now += ClusterDuration::from_secs(60);
     for node in &mut after.nodes {
         change(node, |report| report.status.leader = None);
     }
@@ -161,7 +162,7 @@ fn tracker_counts_right_wrong_and_inconclusive_forecasts() {
 
     // The forecast is inconclusive if a second node crashes.
     tracker.start(3, &before, &crash);
-    tracker.record_event(&committed(before.now_us + 310_000));
+    tracker.record_event(&committed(before.now + ClusterDuration::from_millis(310)));
     let past = tracker.record_view(&mut crashed(after_failover(), &[1])).expect("the forecast should be decided");
     assert_eq!(past.result, Some(ForecastEvaluation::Inconclusive(InconclusiveReason::Disturbed)));
 
@@ -206,12 +207,12 @@ fn forecast_that_stalling_all_disks_stops_writes_is_scored_correct() {
     assert!(describe_expected_effect(&before, &stall).contains("writes stop: no majority can store them"));
     assert!(tracker.start(1, &before, &stall).is_some());
     let mut stalled = before.clone();
-    stalled.now_us += 9_000_000;
+    stalled.now += ClusterDuration::from_secs(9);
     stalled.faults = vec![ActiveFault {
         number: 1,
         text: "stall-disk all".into(),
         nodes: before.nodes.iter().map(|node| node.id).collect(),
-        disk_delay_us: Some(u64::MAX),
+        disk_delay: Some(ClusterDuration::MAX),
         is_ours: true,
         ..ActiveFault::default()
     }];
@@ -239,7 +240,7 @@ fn unexpected_election_winner_leaves_forecast_undecided() {
     let mut tracker = ForecastTracker::default();
     let started = tracker.start(1, &before, &grammar::parse("crash leader").unwrap()).unwrap();
     assert_eq!(names(&started.forecast.can_lead), "n1 n2 n5");
-    tracker.record_event(&committed(before.now_us + 310_000));
+    tracker.record_event(&committed(before.now + ClusterDuration::from_millis(310)));
     let past = tracker.record_view(&mut after_failover()).expect("the forecast should be decided");
     assert_eq!(past.result, Some(ForecastEvaluation::Inconclusive(InconclusiveReason::ChanceWinner(NodeId(4)))));
 }

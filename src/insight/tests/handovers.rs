@@ -1,6 +1,7 @@
 //! `why elections` names the elections that a leader caused itself, and no others.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::insight::answer;
 use crate::insight::diagnose::elections::flapping;
@@ -10,24 +11,25 @@ use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Topic};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Cause, Event, EventKind, MessageKind, NodeId, Term};
 use crate::support::views::healthy;
+use crate::util::time::{ClusterTime, UnixTime};
 
 /// A cluster that n3 leads, and the journals of its nodes. Each entry is 100 ms newer than the one before.
 struct Journals {
     view: ClusterView,
-    ago_us: u64,
+    ago: Duration,
     term: u64,
 }
 
 impl Journals {
     fn led_by(node: u64) -> Self {
-        let view = ClusterView { now_us: 0, history: Arc::default(), ..healthy(3) };
-        Self { view, ago_us: 19_000_000, term: 0 }.elect(node, Cause::Tick)
+        let view = ClusterView { now: ClusterTime::ZERO, history: Arc::default(), ..healthy(3) };
+        Self { view, ago: Duration::from_secs(19), term: 0 }.elect(node, Cause::Tick)
     }
 
     fn add(mut self, kind: ClusterEventKind) -> Self {
-        self.ago_us -= 100_000;
-        let event = ClusterEvent { number: 0, at_us: 0, kind };
-        let earlier = EarlierEvent { before_start_us: self.ago_us, unix_us: 0, is_last: false, event };
+        self.ago -= Duration::from_millis(100);
+        let event = ClusterEvent { number: 0, at: ClusterTime::ZERO, kind };
+        let earlier = EarlierEvent { before_start: self.ago, unix_time: UnixTime::ZERO, is_last: false, event };
         Arc::make_mut(&mut Arc::make_mut(&mut self.view.history).journals).events.push(earlier);
         self
     }
@@ -39,7 +41,7 @@ impl Journals {
 
     fn elect(mut self, node: u64, cause: Cause) -> Self {
         self.term += 1;
-        self.ago_us -= 2_000_000;
+        self.ago -= Duration::from_secs(2);
         self.event(node, cause, EventKind::BecameCandidate).event(node, Cause::Tick, EventKind::BecameLeader)
     }
 

@@ -1,5 +1,7 @@
 //! Tests for link diagnosis and maintenance warnings.
 
+use std::time::Duration;
+
 use crate::insight::{Kind, Reachability, assess, connected_groups, diagnose_topic, link, spare_voters, verdict};
 use crate::model::cluster_view::LinkState;
 use crate::model::grammar::parse;
@@ -7,6 +9,7 @@ use crate::model::{ClockOffset, ClusterView, ConnectionInfo, DiskSpace, Hosting,
 use crate::raft::NodeId;
 use crate::support::probes::{probe, silence};
 use crate::support::views::healthy;
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -40,7 +43,7 @@ fn broken_follower_link_is_reported_while_writes_succeed() {
         explain_topic(&view, "")
     );
     assert_eq!(explain_topic(&view, "n1"), "n1 cannot reach n2 (no fault injected)");
-    assert!(matches!(link(&view, N1, N2).reachability, Reachability::Closed { for_us: 9_000_000 }));
+    assert_eq!(link(&view, N1, N2).reachability, Reachability::Closed { lasted: ClusterDuration::from_secs(9) });
     assert!(matches!(link(&view, N2, N1).reachability, Reachability::Open { .. }));
     // If the leader fails, the other two nodes cannot elect a new one.
     assert_eq!(spare_voters(&view), 0);
@@ -59,13 +62,17 @@ fn link_is_not_broken_if_fault_or_restart_explains_silence() {
         ("the sender has restarted in this process", |view| view.nodes[0].environment.links.clear()),
         ("the sender's process has restarted", |view| {
             view.nodes[0].environment.links.clear();
-            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(0), ..Default::default() });
-            view.nodes[0].reported_us = 500_000;
+            view.nodes[0].connection = Some(ConnectionInfo { age: Some(Duration::ZERO), ..Default::default() });
+            view.nodes[0].reported_at = ClusterTime::from_millis(500);
         }),
-        ("the fault ended a moment ago", |view| view.nodes[1].environment.links[0].due_since_us = 99_000_000),
-        ("the sender has just started", |view| view.nodes[0].environment.links[0].due_since_us = 98_000_000),
+        ("the fault ended a moment ago", |view| {
+            view.nodes[1].environment.links[0].due_since = ClusterTime::from_secs(99)
+        }),
+        ("the sender has just started", |view| {
+            view.nodes[0].environment.links[0].due_since = ClusterTime::from_secs(98)
+        }),
         ("the sender is down", |view| {
-            view.nodes[0].run_state = crate::model::RunState::Crashed { at_us: 1 };
+            view.nodes[0].run_state = crate::model::RunState::Crashed { at: RealTime::from_micros(1) };
         }),
     ];
     for (case, change) in explained {
@@ -84,11 +91,11 @@ fn link_without_probes_is_unknown_unless_it_is_in_this_process() {
     assert_eq!(link(&view, N1, N2).reachability, Reachability::Unknown);
     assert_eq!(broken_links(&view), "");
     probe(&mut view);
-    assert_eq!(link(&view, N1, N2).round_trip_us, Some(700));
+    assert_eq!(link(&view, N1, N2).round_trip, Some(ClusterDuration::from_micros(700)));
     // Simulate n1 running an older release that sends no probes.
     view.nodes[0].environment.links.clear();
     view.nodes[1].environment.links.retain(|link| link.peer != N1);
-    assert_eq!((link(&view, N1, N2).reachability, link(&view, N1, N2).round_trip_us), (Reachability::Unknown, None));
+    assert_eq!((link(&view, N1, N2).reachability, link(&view, N1, N2).round_trip), (Reachability::Unknown, None));
 }
 
 #[test]
@@ -141,6 +148,6 @@ fn disk_certificate_and_clock_warnings_include_measured_values() {
         "the clock of n3 is 4.1s ahead of the others",
     ];
     assert_eq!(text, expected);
-    view.limits.sync_us = Some(1_000);
+    view.limits.sync = Some(Duration::from_millis(1));
     assert!(assess(&view, None).findings[0].text.starts_with("the disk of n1 n2 n3 is slow"));
 }

@@ -1,10 +1,13 @@
 //! A refused handshake is neither a blocked link nor a dead server.
 
+use std::time::Duration;
+
 use crate::insight::answer;
 use crate::model::{Alarm, AlarmKind, ClusterView, ConnectFailure, ConnectionInfo, Hosting, RunState, Target, Topic};
 use crate::raft::{NodeId, Role};
 use crate::support::probes::{probe, silence};
 use crate::support::views::{change, healthy};
+use crate::util::time::RealTime;
 
 const GUESSES: [&str; 7] =
     ["firewall", "blocked", "cannot reach", "cut off", "is split", "wait a moment", "member replace"];
@@ -35,9 +38,10 @@ fn refuse(view: &mut ClusterView, kind: &AlarmKind, from: u64, about: u64) {
 }
 
 fn disconnect(view: &mut ClusterView, index: usize, failure: ConnectFailure) {
-    view.nodes[index].run_state = RunState::Unreachable { since_us: 1, reason: "no connection".into() };
+    view.nodes[index].run_state =
+        RunState::Unreachable { since: RealTime::from_micros(1), reason: "no connection".into() };
     view.nodes[index].connection =
-        Some(ConnectionInfo { failure: Some(failure), age_us: Some(9_000_000), ..ConnectionInfo::default() });
+        Some(ConnectionInfo { failure: Some(failure), age: Some(Duration::from_secs(9)), ..ConnectionInfo::default() });
 }
 
 fn assert_cause_comes_first(view: &ClusterView, topic: Topic) {

@@ -11,6 +11,7 @@ use crate::model::signal::{
 use crate::model::{Cause, ClusterView, Hosting, Topic};
 use crate::raft::{Index, NodeId, Term};
 use crate::support::views::healthy;
+use crate::util::time::UnixTime;
 
 const fn row(source: Source, form: Form, floor: f64, cause: Cause) -> Signal {
     Signal::new(source, form, floor, Fault { cause, step: "look at {node}" }, "{}")
@@ -247,7 +248,7 @@ fn restarts_count_only_if_the_journal_shows_no_request() {
             cluster.restart(2);
         }
         let journals = Arc::make_mut(&mut Arc::make_mut(&mut cluster.view.history).journals);
-        journals.unplanned_restarts.insert(NodeId(2), vec![cluster.now_ms * 1_000; unplanned]);
+        journals.unplanned_restarts.insert(NodeId(2), vec![UnixTime::from_micros(cluster.now_ms * 1_000); unplanned]);
         assert_eq!(cluster.alarms(), expected);
     }
 }

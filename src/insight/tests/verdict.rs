@@ -1,6 +1,7 @@
 //! Tests for the write status, node presence and their explanations.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use proptest::prelude::*;
 
@@ -19,6 +20,7 @@ use crate::support::views::{
     attached, broken_disks, busy, change, drill, election, fresh, healthy, leader_without_contact, partitioned,
     partly_unreachable, stopped,
 };
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 fn write_status(view: &ClusterView) -> &'static str {
     verdict(view).name()
@@ -39,8 +41,11 @@ fn write_status_degrades_with_commit_delay() {
     // The longest election timeout of these nodes is 300 ms.
     assert!(matches!(verdict(&healthy(3)), Verdict::Ok { per_second: Some(9.7..9.9), .. }));
     assert_eq!(write_status(&with_commit_delay(300_000)), "ok");
-    assert!(matches!(verdict(&with_commit_delay(700_000)), Verdict::Slow { for_us: 700_000 }));
-    assert!(matches!(verdict(&with_commit_delay(4_200_000)), Verdict::Stalled { for_us: Some(4_200_000) }));
+    assert_eq!(verdict(&with_commit_delay(700_000)), Verdict::Slow { lasted: ClusterDuration::from_millis(700) });
+    assert_eq!(
+        verdict(&with_commit_delay(4_200_000)),
+        Verdict::Stalled { lasted: Some(ClusterDuration::from_millis(4_200)) }
+    );
     let mut view = healthy(3);
     change(&mut view.nodes[2], |report| report.metrics.applied_per_second = 0.0);
     assert_eq!(verdict(&view), Verdict::Idle);
@@ -50,21 +55,27 @@ fn write_status_degrades_with_commit_delay() {
 fn write_status_is_unknown_when_console_is_disconnected() {
     let mut view = attached();
     for node in &mut view.nodes {
-        node.connection.as_mut().expect("the node should have connection details").age_us = Some(8_000_000 + node.id.0);
+        node.connection.as_mut().expect("the node should have connection details").age =
+            Some(Duration::from_micros(8_000_000 + node.id.0));
     }
-    assert_eq!(verdict(&view), Verdict::Unknown { for_us: Some(8_000_001) });
+    assert_eq!(verdict(&view), Verdict::Unknown { silence: Some(Duration::from_micros(8_000_001)) });
     for node in &mut view.nodes {
-        node.run_state = RunState::Unreachable { since_us: 0, reason: String::from("no route to host") };
+        node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: String::from("no route to host") };
     }
-    assert_eq!((verdict(&view), count_up(&view)), (Verdict::Unknown { for_us: Some(8_000_001) }, None));
+    assert_eq!(
+        (verdict(&view), count_up(&view)),
+        (Verdict::Unknown { silence: Some(Duration::from_micros(8_000_001)) }, None)
+    );
     assert_eq!(write_status(&ClusterView::default()), "unknown");
 }
 
 #[test]
 fn leader_unreachable_only_from_console_counts_as_up() {
     let mut view = attached();
-    view.nodes[2].run_state = RunState::Unreachable { since_us: 0, reason: String::from("connection refused") };
-    view.nodes[2].connection.as_mut().expect("the node should have connection details").age_us = Some(60_000_000);
+    view.nodes[2].run_state =
+        RunState::Unreachable { since: RealTime::ZERO, reason: String::from("connection refused") };
+    view.nodes[2].connection.as_mut().expect("the node should have connection details").age =
+        Some(Duration::from_secs(60));
     assert!(matches!(verdict(&view), Verdict::Ok { per_second: None, .. }), "{:?}", verdict(&view));
     assert_eq!(count_up(&view), Some(5));
 }
@@ -73,13 +84,15 @@ fn leader_unreachable_only_from_console_counts_as_up() {
 fn node_counts_as_up_by_contact_with_leader_rather_than_console() {
     let mut view = attached();
     change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 200);
-    assert!(matches!(presence(&view, &view.nodes[0]), Presence::Silent { for_us: 2_000_000.. }));
+    assert!(matches!(presence(&view, &view.nodes[0]), Presence::Silent { lasted } if lasted.as_secs() >= 2));
     assert_eq!((count_up(&view), spare_voters(&view)), (Some(4), 1));
     // The counts stay the same when the silent node also stops reporting to the console.
-    view.nodes[0].connection.as_mut().expect("the node should have connection details").age_us = Some(3_000_000);
+    view.nodes[0].connection.as_mut().expect("the node should have connection details").age =
+        Some(Duration::from_secs(3));
     assert_eq!((count_up(&view), spare_voters(&view)), (Some(4), 1));
     // n2 stops reporting to the console, but stays up because it responds to the leader.
-    view.nodes[1].connection.as_mut().expect("the node should have connection details").age_us = Some(3_000_000);
+    view.nodes[1].connection.as_mut().expect("the node should have connection details").age =
+        Some(Duration::from_secs(3));
     assert_eq!((count_up(&view), spare_voters(&view)), (Some(4), 1));
 }
 
@@ -90,7 +103,7 @@ fn joint_config_diagnosis_names_the_voter_set_that_lacks_a_majority() {
     view.members = view.members.changed(&both_leave).expect("the membership change should be valid");
     assert_eq!(spare_voters(&view), 1, "the smaller voter set should limit the tolerance");
     for node in [0, 3, 4] {
-        view.nodes[node].run_state = RunState::Crashed { at_us: 0 };
+        view.nodes[node].run_state = RunState::Crashed { at: RealTime::ZERO };
     }
     // The new voters have a majority running (two of three), but the old voters do not (two of
     // five).
@@ -121,7 +134,7 @@ fn write_stall_is_timed_from_leader_step_down_before_followers_notice() {
     });
     // The followers have not noticed that the leader stepped down.
     assert_eq!(view.nodes[0].leader, Some(NodeId(3)));
-    assert_eq!(verdict(&view), Verdict::Stalled { for_us: Some(2_000_000) });
+    assert_eq!(verdict(&view), Verdict::Stalled { lasted: Some(ClusterDuration::from_secs(2)) });
     assert_eq!(describe_writes(&view), "writes stalled for 2.0s: no leader, an election is due");
 }
 
@@ -140,17 +153,17 @@ fn any_view(seed: u64) -> ClusterView {
     let mut view = views[rng.below(views.len() as u64) as usize](1 + 2 * rng.below(3));
     view.stopped = rng.chance(1, 20);
     for node in &mut view.nodes {
-        let age_us = [50_000, 900_000, 1_100_000, 30_000_000][rng.below(4) as usize];
+        let age = [50_000, 900_000, 1_100_000, 30_000_000][rng.below(4) as usize];
         if let Some(connection) = &mut node.connection {
-            connection.age_us = Some(age_us);
+            connection.age = Some(Duration::from_micros(age));
         }
         if rng.chance(1, 4) {
             node.run_state = match rng.below(5) {
-                0 => RunState::Crashed { at_us: 1 },
+                0 => RunState::Crashed { at: RealTime::from_micros(1) },
                 1 => RunState::Paused,
                 2 => RunState::Halted { reason: String::from("its disk failed") },
                 3 => RunState::Starting,
-                _ => RunState::Unreachable { since_us: 1, reason: String::from("refused") },
+                _ => RunState::Unreachable { since: RealTime::from_micros(1), reason: String::from("refused") },
             };
         }
         if node.native.is_some() {
@@ -178,7 +191,7 @@ proptest! {
         prop_assert!(!describe_writes(&view).contains('\n'));
         prop_assert!(count_up(&view).is_none_or(|up| spare_voters(&view) <= up && up <= view.nodes.len()));
         if verdict.is_healthy() {
-            let reports = |node: &NodeView| node.connection.as_ref().and_then(|connection| connection.age_us).unwrap_or(0) < 1_000_000;
+            let reports = |node: &NodeView| node.connection.as_ref().and_then(|connection| connection.age).unwrap_or_default().as_secs() < 1;
             prop_assert!(!view.stopped && view.nodes.iter().any(reports));
             let runs = |voter| view.node(voter).is_some_and(|node| !matches!(node.run_state, RunState::Crashed { .. } | RunState::Paused | RunState::Halted { .. }));
             prop_assert!(view.members.is_majority(runs));
@@ -187,16 +200,16 @@ proptest! {
 }
 
 fn fault(text: &str) -> ActiveFault {
-    let (nodes, disk_delay_us) = match grammar::parse(text) {
-        Ok(Operation::SlowDisk { delay_us, .. }) => ((1..=5).map(NodeId).collect(), Some(delay_us)),
+    let (nodes, disk_delay) = match grammar::parse(text) {
+        Ok(Operation::SlowDisk { delay, .. }) => ((1..=5).map(NodeId).collect(), Some(delay)),
         _ => (Vec::new(), None),
     };
     ActiveFault {
         number: 1,
         text: text.to_owned(),
         nodes,
-        disk_delay_us,
-        since_us: 1,
+        disk_delay,
+        since: ClusterTime::from_micros(1),
         is_ours: true,
         ..Default::default()
     }
@@ -213,7 +226,7 @@ fn write_stall_explanation_names_cause_and_remedy_if_one_exists() {
     assert_explanation(&ClusterView::default(), "no node reports to this console; the cluster may be working", None);
 
     let mut view = healthy(3);
-    view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
+    view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
     view.nodes[1].run_state = RunState::Paused;
     assert_explanation(
         &view,
@@ -262,7 +275,7 @@ fn uncommitted_entry_lists_missing_replicas() {
 
     let mut view = with_commit_delay(4_200_000);
     durable(&mut view, 2, 135);
-    view.nodes[0].run_state = RunState::Crashed { at_us: 1 };
+    view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
     view.links = vec![LinkState {
         links: Links::One { from: NodeId(3), to: NodeId(2) },
         rule: LinkRule::Loss { per_million: 500_000 },
@@ -349,12 +362,14 @@ fn attached_with(change: impl FnOnce(&mut ClusterView)) -> ClusterView {
 fn header_shows_cause_duration_and_remedy_in_80_columns() {
     let lost = |view: &mut ClusterView| {
         view.nodes.iter_mut().for_each(|node| {
-            node.connection.as_mut().expect("the node should have connection details").age_us = Some(8_000_000);
+            node.connection.as_mut().expect("the node should have connection details").age =
+                Some(Duration::from_secs(8));
         });
         board::mark_unreported(view, 5, "no reports from any node for 8s");
     };
     let hangs = |view: &mut ClusterView| {
-        view.nodes[0].connection.as_mut().expect("the node should have connection details").age_us = Some(4_000_000);
+        view.nodes[0].connection.as_mut().expect("the node should have connection details").age =
+            Some(Duration::from_secs(4));
         change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 400);
         board::mark_unreported(view, 1, "no reports from n1 for 4s");
     };
@@ -368,10 +383,10 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
     let since_3_s = |mut view: ClusterView| {
         let interruption = Interruption {
             logged: None,
-            began_us: view.now_us - 3_000_000,
-            noticed_us: None,
-            elected_us: None,
-            ended_us: None,
+            began: view.now.saturating_sub(ClusterDuration::from_secs(3)),
+            noticed: None,
+            elected: None,
+            ended: None,
             view: Arc::new(view.clone()),
         };
         view.history = Arc::new(ClusterHistory { interruptions: vec![interruption], ..ClusterHistory::default() });
@@ -390,7 +405,9 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
         ("the leader was just cut off", since_3_s(cut)),
         ("the majority is down", {
             let mut view = healthy(5);
-            view.nodes[..3].iter_mut().for_each(|node| node.run_state = RunState::Crashed { at_us: 1 });
+            view.nodes[..3]
+                .iter_mut()
+                .for_each(|node| node.run_state = RunState::Crashed { at: RealTime::from_micros(1) });
             since_3_s(view)
         }),
         ("the disk of a follower stalls", disk),

@@ -8,13 +8,14 @@ use crate::model::{
     InconclusiveReason, NodeView, ObservedOutcome, Operation, PastForecast, RunState, grammar,
 };
 use crate::raft::format_node_ids;
+use crate::util::time::ClusterDuration;
 use crate::util::units::duration;
 
-fn interval(min_us: u64, max_us: u64) -> String {
-    if min_us == 0 {
-        format!("for up to {}", duration(max_us))
+fn interval(min: ClusterDuration, max: ClusterDuration) -> String {
+    if min == ClusterDuration::ZERO {
+        format!("for up to {}", duration(max))
     } else {
-        format!("for {} to {}", duration(min_us), duration(max_us))
+        format!("for {} to {}", duration(min), duration(max))
     }
 }
 
@@ -34,8 +35,8 @@ pub(crate) fn forecast_without_times(forecast: &Forecast) -> String {
 /// Summarizes a forecast, including the length of the write pause, within 80 columns.
 pub(crate) fn brief_forecast(forecast: &Forecast) -> String {
     let outcome = forecast_without_times(forecast);
-    let ExpectedWrites::Wait { min_us, max_us } = forecast.writes else { return outcome };
-    format!("{outcome}, writes wait {}", interval(min_us, max_us))
+    let ExpectedWrites::Wait { min, max } = forecast.writes else { return outcome };
+    format!("{outcome}, writes wait {}", interval(min, max))
 }
 
 /// Describes the entries that may be overwritten.
@@ -95,7 +96,7 @@ fn describe_observation(observed: &ObservedOutcome, forecast: &Forecast) -> Stri
             format!("{leader} stayed leader")
         }
         Some((leader, _)) if observed.commits => {
-            format!("{leader} took over, writes waited {}", duration(observed.waited_us))
+            format!("{leader} took over, writes waited {}", duration(observed.waited))
         }
         Some((leader, _)) => format!("{leader} led, but writes stopped"),
         None => "no leader, writes stopped".to_owned(),
@@ -109,8 +110,8 @@ pub(crate) fn describe_forecast_result(past: &PastForecast) -> String {
         None => format!("expected: {}", brief_forecast(forecast)),
         Some(ForecastEvaluation::Correct { observed, in_time }) => {
             let late = match (in_time, forecast.writes) {
-                (Some(false), ExpectedWrites::Wait { min_us, max_us }) => {
-                    format!(", expected {}", interval(min_us, max_us))
+                (Some(false), ExpectedWrites::Wait { min, max }) => {
+                    format!(", expected {}", interval(min, max))
                 }
                 _ => String::new(),
             };

@@ -7,6 +7,7 @@ use crate::insight::maintenance::describe_database;
 use crate::model::{AlarmKind, ConnectFailure, LinkRule};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{NodeId, format_node_ids};
+use crate::util::time::ClusterDuration;
 use crate::util::units::{age, counted, duration, size};
 
 /// The maximum number of links listed by name. Longer lists are replaced by a count.
@@ -18,7 +19,7 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
     let is_singular = group.len() == 1;
     let (are, have) = if is_singular { ("is", "has") } else { ("are", "have") };
     let does = if is_singular { "does" } else { "do" };
-    let longest_us = group.iter().map(|(_, problem)| problem.duration_us()).max().unwrap_or(0);
+    let longest_us = group.iter().map(|(_, problem)| problem.displayed_us()).max().unwrap_or(0);
     let links = |text: &str| {
         let link = |problem: &NodeProblem| match problem {
             NodeProblem::Link { from, to, .. }
@@ -97,9 +98,10 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
             format!("{names} lacks {} and must acknowledge earlier ones first", entries(lacks))
         }
         Some(NodeProblem::WindowFull { .. }) => format!("{names} must acknowledge earlier entries first"),
-        Some(NodeProblem::Behind { entries: lacks, remaining_us }) if is_singular => {
-            let left =
-                remaining_us.filter(|us| *us >= 100_000).map_or_else(String::new, |us| format!(", {} left", age(us)));
+        Some(NodeProblem::Behind { entries: lacks, remaining }) if is_singular => {
+            let left = remaining
+                .filter(|left| *left >= ClusterDuration::from_millis(100))
+                .map_or_else(String::new, |left| format!(", {} left", age(left)));
             format!("{names} lacks {}{left}", entries(lacks))
         }
         Some(NodeProblem::Behind { .. }) => format!("{names} do not have it yet"),
@@ -518,12 +520,12 @@ impl fmt::Display for Reason {
             }
             Self::TwoLeaders { leader, term, stale } => {
                 write!(f, "{leader} leads term {term}")?;
-                for (node, term, in_us) in stale {
+                for (node, term, left) in stale {
                     write!(f, "; {node} still acts as leader of term {term}, cannot commit, and steps down ")?;
-                    if *in_us == 0 {
+                    if *left == ClusterDuration::ZERO {
                         f.write_str("when it sees the newer term")?;
                     } else {
-                        write!(f, "within {}", age(*in_us))?;
+                        write!(f, "within {}", age(*left))?;
                     }
                 }
                 Ok(())
@@ -548,8 +550,8 @@ impl fmt::Display for Reason {
                 write!(f, "commands are accepted; members can change again when entry {index} is committed")
             }
             Self::CommandsAccepted => f.write_str("commands are accepted"),
-            Self::LeaderFlapping { times, within_us, cause: reason, problems, handovers } => {
-                write!(f, "leadership moved {times} times in {}", age(*within_us))?;
+            Self::LeaderFlapping { times, within, cause: reason, problems, handovers } => {
+                write!(f, "leadership moved {times} times in {}", age(*within))?;
                 if handovers.len() == *times {
                     return write!(f, ", each time {}", describe_handovers(handovers));
                 }
@@ -560,12 +562,12 @@ impl fmt::Display for Reason {
                 }
                 write!(f, "; {} it moved {}", counted(handovers.len(), "time", "times"), describe_handovers(handovers))
             }
-            Self::LeaderStable { leader, for_us, at_least, counted: changes, handover } => {
-                write!(f, "{leader} has led for {}{}", if *at_least { "at least " } else { "" }, age(*for_us))?;
+            Self::LeaderStable { leader, lasted, at_least, counted: changes, handover } => {
+                write!(f, "{leader} has led for {}{}", if *at_least { "at least " } else { "" }, age(*lasted))?;
                 handover.map_or(Ok(()), |handover| write!(f, ", since {handover}"))?;
-                changes.map_or(Ok(()), |(times, within_us)| {
+                changes.map_or(Ok(()), |(times, within)| {
                     let times = counted(times as usize, "change", "changes");
-                    write!(f, "; a member has seen {times} of leader in the {} since it started", age(within_us))
+                    write!(f, "; a member has seen {times} of leader in the {} since it started", age(within))
                 })
             }
             Self::FaultTolerance { spare: 0, critical } if critical.is_empty() => {
@@ -579,26 +581,29 @@ impl fmt::Display for Reason {
             }
             Self::Interrupted { outage, cause: reason } => write!(f, "writes stopped {outage}: {reason}"),
             Self::LoggedOutage(outage) => {
-                write!(f, "{}: {}", crate::model::narrate::describe_leaderless(outage.at_least_us), outage.cause)
+                write!(f, "{}: {}", crate::model::narrate::describe_leaderless(outage.at_least), outage.cause)
             }
             Self::LeaderLost { leader, problems } if problems.is_empty() => write!(f, "{leader} lost its leadership"),
             Self::LeaderLost { problems, .. } => write!(f, "the leader was lost{}", problem_suffix(problems)),
-            Self::InterruptedEarlier { at_least_us, ended_ago_us, old_leader, cause, new_leader, term } => {
-                let length =
-                    if *at_least_us > 0 { format!(" for at least {}", age(*at_least_us)) } else { String::new() };
-                write!(f, "writes stopped{length}, until {new_leader} won term {term} {} ago: ", age(*ended_ago_us))?;
+            Self::InterruptedEarlier { at_least, ended_ago, old_leader, cause, new_leader, term } => {
+                let length = if *at_least > ClusterDuration::ZERO {
+                    format!(" for at least {}", age(*at_least))
+                } else {
+                    String::new()
+                };
+                write!(f, "writes stopped{length}, until {new_leader} won term {term} {} ago: ", age(*ended_ago))?;
                 match cause {
                     Some(reason) => write!(f, "{old_leader} stepped down because {}", describe_step_down(*reason)),
                     None => write!(f, "the leader {old_leader} stopped or was unreachable"),
                 }
             }
-            Self::NeverInterrupted { for_us, has_journals } => {
+            Self::NeverInterrupted { lasted, has_journals } => {
                 let earlier = if *has_journals { ", and the journals show no unplanned election" } else { "" };
-                write!(f, "writes were not interrupted in the {} observed{earlier}", age(*for_us))
+                write!(f, "writes were not interrupted in the {} observed{earlier}", age(*lasted))
             }
-            Self::LinkOpen { from, to, round_trip_us: None } => write!(f, "{from} reaches {to}"),
-            Self::LinkOpen { from, to, round_trip_us: Some(us) } => {
-                write!(f, "{from} reaches {to}, round trip {}", duration(*us))
+            Self::LinkOpen { from, to, round_trip: None } => write!(f, "{from} reaches {to}"),
+            Self::LinkOpen { from, to, round_trip: Some(round_trip) } => {
+                write!(f, "{from} reaches {to}, round trip {}", duration(*round_trip))
             }
             Self::LinkUnknown { from, to } => {
                 write!(f, "it is unknown whether {from} reaches {to}: no messages were counted on that link")

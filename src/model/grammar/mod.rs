@@ -12,26 +12,28 @@ mod simulation;
 mod vocabulary;
 
 use std::borrow::Cow;
+use std::time::Duration;
 
 use self::vocabulary::{EXAMPLES, HELP, OLDER_VERBS, READ, SUBMIT, SUGGESTIONS, VERBS};
 
 use super::address::{self, Purpose};
 use super::operation::{
-    Access, ClockRate, Condition, ElectionRules, LinkRule, Links, MemberOperation, Operation, Pace, ReadLevel,
-    STALLED_US, StoredFile, Target,
+    Access, ClockRate, Condition, ElectionRules, LinkRule, Links, MemberOperation, Operation, Pace, ReadLevel, STALLED,
+    StoredFile, Target,
 };
 use super::topic::Topic;
 use super::values::{self, ValueError, did_you_mean, print_percent};
 use crate::machine::{self, CommandSet};
 use crate::raft::{Index, MessageKind, NodeId};
 use crate::util::text::sanitize_str;
+use crate::util::time::Span;
 use crate::util::units::exact_duration;
 
-/// How long `wait` waits if no timeout is given, in microseconds of real time.
-pub(crate) const WAIT_TIMEOUT_US: u64 = 30_000_000;
+/// How long `wait` waits if no timeout is given.
+pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long `arm` unlocks changes if no duration is given, in microseconds of real time.
-pub(crate) const DEFAULT_ARM_US: u64 = 15 * 60 * 1_000_000;
+/// How long `arm` unlocks changes if no duration is given.
+pub(crate) const DEFAULT_ARM_DURATION: Duration = Duration::from_secs(900);
 
 /// A syntax error in an operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -164,9 +166,9 @@ impl Grammar {
             },
             "slow-disk" => {
                 let node = parser.target("a node, leader or all")?;
-                Operation::SlowDisk { node, delay_us: parser.time("the extra time for each write")? }
+                Operation::SlowDisk { node, delay: parser.time("the extra time for each write")? }
             }
-            "stall-disk" => Operation::SlowDisk { node: parser.target("a node, leader or all")?, delay_us: STALLED_US },
+            "stall-disk" => Operation::SlowDisk { node: parser.target("a node, leader or all")?, delay: STALLED },
             "fill-disk" => Operation::FillDisk(parser.target("a node, leader or all")?),
             "fail-disk" => Operation::FailDisk(parser.target("a node, leader or all")?),
             "skew-clock" => {
@@ -213,8 +215,8 @@ impl Grammar {
                 format!("read {level}{}{}", via_prefix(*via), self.commands.describe_query(query))
             }
             Operation::Crash(target) => format!("crash {target}"),
-            Operation::CrashFor { target, duration_us } => {
-                format!("crash {target} for {}", exact_duration(*duration_us))
+            Operation::CrashFor { target, duration } => {
+                format!("crash {target} for {}", exact_duration(*duration))
             }
             Operation::Restart(target) => format!("restart {target}"),
             Operation::Pause(target) => format!("pause {target}"),
@@ -227,22 +229,22 @@ impl Grammar {
             Operation::Link { links, rule } => print_rule(*links, *rule),
             Operation::Heal => "heal".into(),
             Operation::HealLinks(links) => format!("heal {links}"),
-            Operation::SlowDisk { node, delay_us: STALLED_US } => format!("stall-disk {node}"),
+            Operation::SlowDisk { node, delay: STALLED } => format!("stall-disk {node}"),
             Operation::FillDisk(node) => format!("fill-disk {node}"),
-            Operation::SlowDisk { node, delay_us } => format!("slow-disk {node} {}", exact_duration(*delay_us)),
+            Operation::SlowDisk { node, delay } => format!("slow-disk {node} {}", exact_duration(*delay)),
             Operation::FailDisk(node) => format!("fail-disk {node}"),
             Operation::Snapshot(target) => format!("snapshot {target}"),
             Operation::Transfer(Some(node)) => format!("transfer {node}"),
             Operation::Transfer(None) => "step-down".into(),
             Operation::Members(members) => format!("member {members}"),
-            Operation::Load { per_second, duration_us: None } => format!("load {per_second}/s"),
-            Operation::Load { per_second, duration_us: Some(duration_us) } => {
-                format!("load {per_second}/s {}", exact_duration(*duration_us))
+            Operation::Load { per_second, duration: None } => format!("load {per_second}/s"),
+            Operation::Load { per_second, duration: Some(duration) } => {
+                format!("load {per_second}/s {}", exact_duration(*duration))
             }
             Operation::LoadStop => "load stop".into(),
-            Operation::Wait { condition, timeout_us: WAIT_TIMEOUT_US } => format!("wait {condition}"),
-            Operation::Wait { condition, timeout_us } => {
-                format!("wait {condition} timeout {}", exact_duration(*timeout_us))
+            Operation::Wait { condition, timeout: WAIT_TIMEOUT } => format!("wait {condition}"),
+            Operation::Wait { condition, timeout } => {
+                format!("wait {condition} timeout {}", exact_duration(*timeout))
             }
             Operation::Status => "status".into(),
             Operation::Why(topic) => format!("why {topic}").trim_end().to_owned(),
@@ -252,9 +254,9 @@ impl Grammar {
             Operation::FlipByte { node, file } => format!("flip-byte {node} {}", file.name()),
             Operation::Rules(rules) => format!("rules {}", rules.name()),
             Operation::Pace(Pace { cluster, real }) => format!("pace {}", print_pace(*cluster, *real)),
-            Operation::Arm { access, duration_us, reason } => {
+            Operation::Arm { access, duration, reason } => {
                 let text = if *access == Access::Chaos { "drill" } else { "operate" };
-                format!("arm {text} {} {}", exact_duration(*duration_us), sanitize_str(reason)).trim_end().to_owned()
+                format!("arm {text} {} {}", exact_duration(*duration), sanitize_str(reason)).trim_end().to_owned()
             }
             Operation::Disarm => "disarm".into(),
             Operation::Simulation(operation) => operation.to_string(),
@@ -571,8 +573,8 @@ impl<'a> Parser<'a> {
         Ok(Operation::Link { links, rule: LinkRule::Delay { delay_us, jitter_us } })
     }
 
-    fn time(&mut self, expected: &str) -> Result<u64, GrammarError> {
-        self.value(expected, values::duration)
+    fn time<S: Span>(&mut self, expected: &str) -> Result<S, GrammarError> {
+        self.value(expected, values::duration).map(S::from_micros)
     }
 
     fn chance(&mut self) -> Result<u32, GrammarError> {
@@ -628,8 +630,8 @@ impl<'a> Parser<'a> {
         let expected = "a time from 1ms to 10m";
         let word = self.require(expected)?;
         match values::duration(word) {
-            Ok(duration_us) if (1_000..=super::policy::TTL_MS_MAX * 1_000).contains(&duration_us) => {
-                Ok(Operation::CrashFor { target, duration_us })
+            Ok(us) if (1_000..=super::policy::TTL_MS_MAX * 1_000).contains(&us) => {
+                Ok(Operation::CrashFor { target, duration: Duration::from_micros(us) })
             }
             _ => Err(self.unexpected(word, expected)),
         }
@@ -640,8 +642,8 @@ impl<'a> Parser<'a> {
             return Ok(Operation::LoadStop);
         }
         let per_second = self.value("a rate such as 200/s, or stop", values::rate)?;
-        let duration_us = if self.is_empty() { None } else { Some(self.time("a duration")?) };
-        Ok(Operation::Load { per_second, duration_us })
+        let duration = if self.is_empty() { None } else { Some(self.time("a duration")?) };
+        Ok(Operation::Load { per_second, duration })
     }
 
     fn wait(&mut self) -> Result<Operation, GrammarError> {
@@ -665,15 +667,15 @@ impl<'a> Parser<'a> {
             }
             _ => return Err(self.unexpected(word, expected)),
         };
-        let timeout_us = match self.next() {
-            None => WAIT_TIMEOUT_US,
+        let timeout = match self.next() {
+            None => WAIT_TIMEOUT,
             Some(word) if word.eq_ignore_ascii_case("timeout") => self.time("a duration")?,
             Some(word) => {
                 self.example = "wait converged timeout 10s";
                 return Err(self.unexpected(word, "the end of the line, or timeout and a duration"));
             }
         };
-        Ok(Operation::Wait { condition, timeout_us })
+        Ok(Operation::Wait { condition, timeout })
     }
 
     fn topic(&mut self) -> Result<Topic, GrammarError> {
@@ -690,10 +692,10 @@ impl<'a> Parser<'a> {
             _ => return Err(self.unexpected(word, expected)),
         };
         let is_time = |word: &str| word.starts_with(|first: char| first.is_ascii_digit());
-        let duration_us = if self.peek().is_some_and(is_time) { self.time("a duration")? } else { DEFAULT_ARM_US };
+        let duration = if self.peek().is_some_and(is_time) { self.time("a duration")? } else { DEFAULT_ARM_DURATION };
         let reason = self.rest.trim().to_owned();
         self.rest = "";
-        Ok(Operation::Arm { access, duration_us, reason })
+        Ok(Operation::Arm { access, duration, reason })
     }
 
     /// Parses the links and the probability of a fault that affects messages at random, such as

@@ -5,6 +5,7 @@ use crate::model::MessagePattern;
 use crate::model::simulation::{Breakpoint, Release, SimulationOperation};
 use crate::model::values::{self, ValueError};
 use crate::raft::{MessageKind, Role};
+use crate::util::time::ClusterTime;
 
 /// The maximum length of a branch name.
 const NAME_MAX: usize = 24;
@@ -17,8 +18,8 @@ impl Parser<'_> {
         Ok(match verb {
             "step" => SimulationOperation::Step,
             "rewind" => {
-                let to_us = self.time("a point in cluster time")?;
-                SimulationOperation::Rewind { to_us, branch: self.branch()? }
+                let to = ClusterTime::from_micros(self.time("a point in cluster time")?);
+                SimulationOperation::Rewind { to, branch: self.branch()? }
             }
             "branch" => SimulationOperation::Branch(self.branch()?),
             "compare" => match self.branch()? {

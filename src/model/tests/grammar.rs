@@ -1,15 +1,18 @@
 //! Tests for parsing and printing operations.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use proptest::prelude::*;
 
 use crate::machine::kv;
-use crate::model::grammar::{Grammar, WAIT_TIMEOUT_US, parse, print, read_line};
+use crate::model::grammar::{Grammar, WAIT_TIMEOUT, parse, print, read_line};
 use crate::model::{
-    ClockRate, Condition, LinkRule, Links, MemberOperation, Operation, Pace, ReadLevel, STALLED_US, StoredFile, Target,
+    ClockRate, Condition, LinkRule, Links, MemberOperation, Operation, Pace, ReadLevel, STALLED, StoredFile, Target,
     Topic,
 };
 use crate::raft::{Index, MessageKind, NodeId};
+use crate::util::time::ClusterDuration;
 
 const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
@@ -24,7 +27,7 @@ fn query(line: &str) -> Bytes {
 }
 
 fn wait(condition: Condition) -> Operation {
-    Operation::Wait { condition, timeout_us: WAIT_TIMEOUT_US }
+    Operation::Wait { condition, timeout: WAIT_TIMEOUT }
 }
 
 fn link(links: Links, rule: LinkRule) -> Operation {
@@ -85,11 +88,14 @@ fn documented_command_lines_parse_to_expected_operations() {
         ("heal", Operation::Heal),
         ("heal n3>n2", Operation::HealLinks(one)),
         ("heal all", Operation::Heal),
-        ("load 200/s 5s", Operation::Load { per_second: 200, duration_us: Some(5_000_000) }),
-        ("load 200/s", Operation::Load { per_second: 200, duration_us: None }),
+        ("load 200/s 5s", Operation::Load { per_second: 200, duration: Some(ClusterDuration::from_secs(5)) }),
+        ("load 200/s", Operation::Load { per_second: 200, duration: None }),
         ("load stop", Operation::LoadStop),
         ("wait converged", wait(Condition::Converged)),
-        ("wait converged timeout 10s", Operation::Wait { condition: Condition::Converged, timeout_us: 10_000_000 }),
+        (
+            "wait converged timeout 10s",
+            Operation::Wait { condition: Condition::Converged, timeout: Duration::from_secs(10) },
+        ),
         ("wait applied n3 120", wait(Condition::Applied { node: N3, index: Index(120) })),
         ("wait down n2", wait(Condition::Down(N2))),
         ("stop", Operation::Stop),
@@ -98,8 +104,8 @@ fn documented_command_lines_parse_to_expected_operations() {
         ("pace real", Operation::Pace(Pace::REAL)),
         ("pace 2", Operation::Pace(Pace { cluster: 2, real: 1 })),
         ("pace 2x", Operation::Pace(Pace { cluster: 2, real: 1 })),
-        ("slow-disk n2 50ms", Operation::SlowDisk { node: Target::Node(N2), delay_us: 50_000 }),
-        ("slow-disk n2 0ms", Operation::SlowDisk { node: Target::Node(N2), delay_us: 0 }),
+        ("slow-disk n2 50ms", Operation::SlowDisk { node: Target::Node(N2), delay: ClusterDuration::from_millis(50) }),
+        ("slow-disk n2 0ms", Operation::SlowDisk { node: Target::Node(N2), delay: ClusterDuration::ZERO }),
         ("fail-disk n2", Operation::FailDisk(Target::Node(N2))),
         ("quit", Operation::Quit),
         ("  CRASH   Leader\t", Operation::Crash(Target::Leader)),
@@ -384,10 +390,13 @@ fn operation() -> impl Strategy<Value = Operation> {
         (links(), rule()).prop_map(|(links, rule)| Operation::Link { links, rule }),
         Just(Operation::Heal),
         links().prop_filter("heal all is heal", |links| *links != Links::All).prop_map(Operation::HealLinks),
-        (target(), time()).prop_map(|(node, delay_us)| Operation::SlowDisk { node, delay_us }),
+        (target(), time())
+            .prop_map(|(node, delay)| Operation::SlowDisk { node, delay: ClusterDuration::from_micros(delay) }),
         target().prop_map(Operation::FailDisk),
-        (1_u32..=1_000_000, proptest::option::of(time()))
-            .prop_map(|(per_second, duration_us)| Operation::Load { per_second, duration_us }),
+        (1_u32..=1_000_000, proptest::option::of(time())).prop_map(|(per_second, duration)| Operation::Load {
+            per_second,
+            duration: duration.map(ClusterDuration::from_micros)
+        }),
         Just(Operation::LoadStop),
         proptest::option::of(node()).prop_map(Operation::Transfer),
         (node(), proptest::bool::ANY).prop_map(|(node, learner)| member(MemberOperation::Add {
@@ -395,7 +404,8 @@ fn operation() -> impl Strategy<Value = Operation> {
             address: None,
             learner
         })),
-        (condition(), time()).prop_map(|(condition, timeout_us)| Operation::Wait { condition, timeout_us }),
+        (condition(), time())
+            .prop_map(|(condition, timeout)| Operation::Wait { condition, timeout: Duration::from_micros(timeout) }),
         Just(Operation::Status),
         Just(Operation::Stop),
         Just(Operation::Resume),
@@ -466,7 +476,7 @@ fn simulation_operations_round_trip() {
 #[test]
 fn disk_and_network_faults_round_trip() {
     for (line, operation) in [
-        ("stall-disk n2", Operation::SlowDisk { node: Target::Node(N2), delay_us: STALLED_US }),
+        ("stall-disk n2", Operation::SlowDisk { node: Target::Node(N2), delay: STALLED }),
         ("fill-disk leader", Operation::FillDisk(Target::Leader)),
         ("skew-clock n2 1/2", Operation::SkewClock { node: Target::Node(N2), rate: ClockRate { node: 1, cluster: 2 } }),
         ("skew-clock all real", Operation::SkewClock { node: Target::All, rate: ClockRate::NORMAL }),

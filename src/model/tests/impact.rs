@@ -2,6 +2,7 @@
 
 use crate::model::{RunState, grammar, impact};
 use crate::support::views::healthy;
+use crate::util::time::RealTime;
 
 #[test]
 fn impact_estimate_says_whether_each_fault_loses_leader_or_quorum() {
@@ -39,7 +40,7 @@ fn forced_removal_without_majority_loses_quorum() {
     let mut view = healthy(3);
     let forced = grammar::parse("member force remove n2").expect("the operation should parse");
     assert_eq!(impact::estimate(&view, &forced), None, "two of two run");
-    view.nodes[0].run_state = RunState::Unreachable { since_us: 0, reason: "timed out".into() };
+    view.nodes[0].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "timed out".into() };
     let impact = impact::estimate(&view, &forced).expect("losing the majority should have an impact");
     assert!(impact.loses_quorum && impact.count.contains("only 1 of the 2 voters"), "{impact:?}");
     assert_eq!(impact.confirmation, view.name.trim());

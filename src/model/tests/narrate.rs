@@ -4,6 +4,7 @@ use crate::model::narrate::{Severity, describe_event, severity};
 use crate::model::{ClusterEvent, ClusterEventKind, OutagePhases, RunState};
 use crate::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal};
 use crate::raft::{Cause, Epoch, Event, EventKind, Index, LogPosition, MessageKind, NodeId, Term, Ticket};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 use Severity::{Error, Info, Notice, Warn};
 
 const N1: NodeId = NodeId(1);
@@ -11,7 +12,7 @@ const N2: NodeId = NodeId(2);
 const N3: NodeId = NodeId(3);
 
 fn cluster_event(kind: ClusterEventKind) -> ClusterEvent {
-    ClusterEvent { number: 1, at_us: 0, kind }
+    ClusterEvent { number: 1, at: ClusterTime::ZERO, kind }
 }
 
 /// Creates a Raft event on n1 in term 8.
@@ -266,7 +267,7 @@ fn cluster_events_have_expected_text_and_severity() {
         (ClusterEventKind::RunState { node: N2, run_state: RunState::Starting }, Info, ""),
         (ClusterEventKind::RunState { node: N2, run_state: RunState::Running }, Info, ""),
         (
-            ClusterEventKind::RunState { node: N2, run_state: RunState::Crashed { at_us: 5 } },
+            ClusterEventKind::RunState { node: N2, run_state: RunState::Crashed { at: RealTime::from_micros(5) } },
             Warn,
             "n2 crashed: any data not synced to disk is lost",
         ),
@@ -290,20 +291,20 @@ fn cluster_events_have_expected_text_and_severity() {
         (ClusterEventKind::Clock { message: "the clock stands still".into() }, Notice, "the clock stands still"),
         (
             ClusterEventKind::Outage(OutagePhases {
-                duration_us: 1_834_000,
-                detect_us: Some(1_414_000),
-                elect_us: Some(206_000),
-                commit_us: Some(214_000),
+                duration: ClusterDuration::from_millis(1_834),
+                detect: Some(ClusterDuration::from_millis(1_414)),
+                elect: Some(ClusterDuration::from_millis(206)),
+                commit: Some(ClusterDuration::from_millis(214)),
             }),
             Warn,
             "writes waited 1.8s (detect 1.4s, elect 206ms, first commit 214ms)",
         ),
         (
             ClusterEventKind::Outage(OutagePhases {
-                duration_us: 4_200_000,
-                detect_us: None,
-                elect_us: None,
-                commit_us: None,
+                duration: ClusterDuration::from_millis(4_200),
+                detect: None,
+                elect: None,
+                commit: None,
             }),
             Warn,
             "writes waited 4.2s",

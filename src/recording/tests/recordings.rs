@@ -22,23 +22,24 @@ use crate::tui::event_log::EventLine;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::tui::state::State;
+use crate::util::time::{ClusterTime, RealTime};
 
 /// Returns the view after `tenth` tenths of a second. The followers crash one by one: n1 after one
 /// second, n2 after two, and so on.
 fn at(tenth: u64) -> ClusterView {
     let mut view = views::healthy(5);
-    view.now_us = tenth * 100_000;
-    view.real_us = tenth * 100_000;
+    view.now = ClusterTime::from_micros(tenth * 100_000);
+    view.real_now = RealTime::from_micros(tenth * 100_000);
     view.version = tenth;
     for node in view.nodes.iter_mut().filter(|node| node.id.0 * 10 <= tenth && node.id != NodeId(3)) {
-        node.run_state = RunState::Crashed { at_us: node.id.0 * 1_000_000 };
+        node.run_state = RunState::Crashed { at: RealTime::from_micros(node.id.0 * 1_000_000) };
     }
     view
 }
 
 fn crash(node: u64) -> ClusterEvent {
     let kind = ClusterEventKind::Note { node: NodeId(node), note: format!("n{node} goes") };
-    ClusterEvent { number: node, at_us: node * 1_000_000, kind }
+    ClusterEvent { number: node, at: ClusterTime::from_micros(node * 1_000_000), kind }
 }
 
 /// Records `tenths` views, 100 ms apart. Also records up to five events, at 0.95 s, 1.95 s and so
@@ -159,8 +160,11 @@ fn seeking_in_replay_shows_nodes_and_events_as_of_that_time() {
         assert_eq!(state.view.nodes, at(tenth).nodes, "{tenth}");
         let event_count = state.events.lines.iter().filter(|line| line.text.contains("goes")).count() as u64;
         assert_eq!(event_count, (tenth / 10).min(5), "{tenth}: only what had happened");
-        assert!(state.view.history.samples.iter().all(|moment| moment.at_us <= tenth * 100_000), "{tenth}");
-        replay.seek(Seek::At(tenth * 100_000));
+        assert!(
+            state.view.history.samples.iter().all(|moment| moment.at <= ClusterTime::from_micros(tenth * 100_000)),
+            "{tenth}"
+        );
+        replay.seek(Seek::At(ClusterTime::from_micros(tenth * 100_000)));
         assert_eq!(shown(&replay).view.nodes, at(tenth).nodes, "{tenth}, by cluster time");
     }
 }
@@ -210,7 +214,7 @@ fn fault_and_write_keys_send_no_requests_while_replaying_a_recording() {
 fn truncating_recorder_drops_later_records_and_accepts_new_ones() {
     for moment in [0, 1, 99, 100, 101, 250, 299, 400] {
         let mut recorder = recorder(1 << 20, 300);
-        recorder.truncate_after(moment * 100_000 + 50_000);
+        recorder.truncate_after(ClusterTime::from_micros(moment * 100_000 + 50_000));
         let seen = |recorder: &SessionRecorder| {
             let of = |one: TimedRecord| if let Record::View(view) = one.record { Some(view.version) } else { None };
             records(&recorder.recording()).into_iter().filter_map(of).collect::<Vec<_>>()
@@ -234,19 +238,19 @@ fn each_simulation_branch_keeps_its_events() {
     branch(&mut state, "main");
     let all = state.events.lines.len();
     let last = recorder.recording().span_ms().1;
-    let middle_us = state.events.lines[all / 2].at_us;
+    let middle_us = state.events.lines[all / 2].at;
     assert!(branches.accept("main"));
     branches.switch_to("other".into(), middle_us, &mut state, &mut recorder);
     assert!(branches.accept("other") && !branches.accept("main"), "late views of the old branch should be ignored");
     branch(&mut state, "other");
     assert!((1..all).contains(&state.events.lines.len()));
-    assert!(state.events.lines.iter().all(|line| line.at_us <= middle_us));
+    assert!(state.events.lines.iter().all(|line| line.at <= middle_us));
     // The branch switch removed event lines, so the serial number of the next line follows a gap.
     // Lookup by serial number must still work.
     let line = state.events.lines[0].clone();
     state.events.push(EventLine { routine: None, ..line });
     assert!(state.events.lines.iter().all(|line| state.events.line(line.serial) == Some(line)));
-    branches.switch_to("main".into(), 0, &mut state, &mut recorder);
+    branches.switch_to("main".into(), ClusterTime::ZERO, &mut state, &mut recorder);
     assert_eq!((state.events.lines.len(), recorder.recording().span_ms().1), (all, last));
 }
 
@@ -255,9 +259,16 @@ fn each_simulation_branch_keeps_its_events() {
 fn cast(seconds: u64) -> Vec<(u64, String)> {
     let mut recorder = SessionRecorder::new(1 << 30);
     for second in 0..=2 * seconds {
-        let now_us = second * 1_000_000;
+        let now = second * 1_000_000;
         let view = at(if second < seconds { 0 } else { 10 });
-        recorder.record(second * 1_000, Record::View(Box::new(ClusterView { now_us, real_us: now_us, ..view })));
+        recorder.record(
+            second * 1_000,
+            Record::View(Box::new(ClusterView {
+                now: ClusterTime::from_micros(now),
+                real_now: RealTime::from_micros(now),
+                ..view
+            })),
+        );
     }
     let mut replay = Replay::from_recording(recorder.recording(), Grammar::default());
     Canvas::new(&TuiOptions::default(), (120, 24)).expect("the default theme should load").play(&mut replay, 100)
@@ -281,15 +292,20 @@ fn cast_export_skips_idle_frames_and_keeps_timing() {
 fn only_idle_real_time_views_are_rate_limited() {
     let mut idle = ClusterView { pace: Pace::REAL, ..at(0) };
     views::change(&mut idle.nodes[2], |report| report.metrics.applied_per_second = 0.0);
-    let later = |view: &ClusterView, now_us| ClusterView { now_us, ..view.clone() };
+    let later = |view: &ClusterView, now| ClusterView { now, ..view.clone() };
     assert!(crate::insight::is_idle(&idle));
-    assert!(!is_worth_recording(&idle, &later(&idle, 50_000)));
-    assert!(is_worth_recording(&later(&idle, 990_000), &later(&idle, 1_040_000)));
+    assert!(!is_worth_recording(&idle, &later(&idle, ClusterTime::from_millis(50))));
+    assert!(is_worth_recording(
+        &later(&idle, ClusterTime::from_millis(990)),
+        &later(&idle, ClusterTime::from_millis(1_040))
+    ));
     let crashed = ClusterView { nodes: at(10).nodes, ..idle.clone() };
     let stopped = ClusterView { stopped: true, ..idle.clone() };
     let slow = ClusterView { pace: Pace::INTERACTIVE, ..idle.clone() };
     for view in [crashed, stopped, slow] {
-        assert!(is_worth_recording(&idle, &view) && is_worth_recording(&view, &later(&view, 50_000)));
+        assert!(
+            is_worth_recording(&idle, &view) && is_worth_recording(&view, &later(&view, ClusterTime::from_millis(50)))
+        );
     }
 }
 
@@ -326,7 +342,8 @@ fn exported_script_keeps_clock_running_and_says_so() {
     let mut recorder = recorder(1 << 20, 2);
     for operation in ["stop", "crash n1", "resume", "heal"] {
         let line = format!("$ {operation}: done");
-        recorder.record(200, Record::Answer { at_us: 200_000, line, is_ok: true, is_milestone: false });
+        recorder
+            .record(200, Record::Answer { at: ClusterTime::from_millis(200), line, is_ok: true, is_milestone: false });
     }
     let script = crate::cli::commands::export::script::script(&recorder.recording(), Grammar::default());
     let lines: Vec<_> = script.lines().filter(|line| !line.starts_with('#')).collect();
@@ -339,12 +356,12 @@ fn each_view_keeps_its_election_rules() {
     let all = [Some(ElectionRules::Paper), None, Some(ElectionRules::Production)];
     let mut recorder = SessionRecorder::new(1 << 20);
     for (second, rules) in (0..).zip(all) {
-        let view = ClusterView { now_us: second * 1_000_000, rules, ..views::healthy(3) };
+        let view = ClusterView { now: ClusterTime::from_micros(second * 1_000_000), rules, ..views::healthy(3) };
         recorder.record(second * 1_000, Record::View(Box::new(view)));
     }
     let mut replay = Replay::from_recording(recorder.recording(), Grammar::default());
     for (second, rules) in (0..).zip(all) {
-        replay.seek(Seek::At(second * 1_000_000));
+        replay.seek(Seek::At(ClusterTime::from_micros(second * 1_000_000)));
         assert_eq!(replay.view().rules, rules);
     }
 }

@@ -6,9 +6,10 @@ use crate::model::ClusterView;
 use crate::recording::directory::{DirectoryWriter, segments};
 use crate::recording::growing::GrowingFile;
 use crate::recording::{Record, Recording, SessionRecorder};
+use crate::util::time::ClusterTime;
 
 fn record(recorder: &mut SessionRecorder, second: u64) {
-    let view = ClusterView { now_us: second * 1_000_000, ..ClusterView::default() };
+    let view = ClusterView { now: ClusterTime::from_micros(second * 1_000_000), ..ClusterView::default() };
     recorder.record(second * 1_000, Record::View(Box::new(view)));
 }
 
@@ -21,7 +22,7 @@ fn growing_file_equals_the_recording_after_each_update_and_rewind() {
     for second in 0..60 {
         record(&mut recorder, second);
         if second == 45 {
-            recorder.truncate_after(15_000_000);
+            recorder.truncate_after(ClusterTime::from_secs(15));
         }
         file.update(&path, &recorder.recording()).unwrap();
         let loaded = Recording::open(&path).unwrap();

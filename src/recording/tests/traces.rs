@@ -13,6 +13,7 @@ use crate::support::views;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::sweep::sweep;
+use crate::util::time::{ClusterTime, UnixTime};
 
 fn screen(traces: Traces) -> (Replay, Screen) {
     let mut replay = Replay::from_recording(traces.into_recording(), Grammar::default());
@@ -148,7 +149,7 @@ fn names_notes_and_clock_times_are_shown() {
         r#"{"ev":"note","node":"n2","name":"traced-b","at_us":5,"unix_us":1700000000000005,"why":"slow sync"}"#,
     ]);
     assert_eq!(texts, ["traced-a votes for traced-b in term 2 (§5.2)", "traced-b: slow sync"]);
-    assert_eq!(view.unix_us_at(0), Some(1_700_000_000_000_000));
+    assert_eq!(view.unix_time_at(ClusterTime::ZERO), Some(UnixTime::from_secs(1_700_000_000)));
     assert!(!view.nodes[1].is_running(), "a note does not show that the node runs");
 }
 

@@ -209,7 +209,7 @@ impl Writer {
     }
 
     fn write(&mut self, at: SystemTime, at_us: u64, kind: ClusterEventKind, last: bool) {
-        let event = ClusterEvent { number: 0, at_us, kind };
+        let event = ClusterEvent { number: 0, at: ClusterTime::from_micros(at_us), kind };
         let text = narrate::describe_event(&event).unwrap_or_default();
         tracing::info!("{text}");
         let missing = self.missing.swap(0, Ordering::Relaxed);

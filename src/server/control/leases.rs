@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::{Fault, FaultView};
-use crate::model::operation::{ClockRate, LinkRule, Links, STALLED_US};
+use crate::model::operation::{ClockRate, LinkRule, Links, STALLED};
 pub use crate::model::policy::TTL_MS_MAX;
 use crate::model::refusal::RefusalCode;
 use crate::raft::NodeId;
@@ -264,7 +264,7 @@ impl Leases {
         if (has_no_effect && !holds_down) || links.len() > RULES_MAX || text.len() > TEXT_BYTES_MAX {
             return Err(LeaseError::InvalidSize);
         }
-        if disk_delay_us.is_some_and(|us| us > DELAY_US_MAX && us != STALLED_US) {
+        if disk_delay_us.is_some_and(|us| us > DELAY_US_MAX && us != STALLED.as_micros()) {
             return Err(LeaseError::OutOfRange);
         }
         let is_in_range = |ClockRate { node, cluster }: &ClockRate| {

@@ -25,6 +25,7 @@ use crate::server::control::protocol::Member;
 use crate::storage::peer_stores::PeerStores;
 use crate::storage::{DirectoryLock, lock_directory};
 use crate::transport::net::Tcp;
+use crate::util::time::RealTime;
 
 /// The time that a reply and a new run state get to reach the consoles, before their connections close.
 const ANNOUNCEMENT_TIME: Duration = Duration::from_millis(50);
@@ -68,14 +69,14 @@ pub(super) fn check_return(process: &dyn NodeProcess, members: Configuration) ->
 
 /// Ends the process permanently, once the journal has had its time to note that this was requested.
 pub(super) async fn kill(node: &HostedNode) -> ! {
-    node.journal_run_state(RunState::Crashed { at_us: 0 });
+    node.journal_run_state(RunState::Crashed { at: RealTime::ZERO });
     tokio::time::sleep(ANNOUNCEMENT_TIME).await;
     preflight::kill_process()
 }
 
 /// Crashes the running node. Returns only if that fails, and the node then keeps running.
 pub(super) async fn crash(node: &HostedNode, server: &ControlServer) {
-    let run_state = RunState::Crashed { at_us: 0 };
+    let run_state = RunState::Crashed { at: RealTime::ZERO };
     node.journal_run_state(run_state.clone());
     let error = replace_process(node, server, run_state).await;
     tracing::error!(%error, "the node cannot crash as requested, and keeps running");

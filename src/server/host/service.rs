@@ -24,7 +24,7 @@ use crate::model::exchange::WAITING_EPOCH;
 use crate::model::request::Nudge;
 use crate::model::{
     ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, NativeReport, NodeEnvironment, PeerTraffic,
-    RefusalCode, Refused, RunState, STALLED_US, SentMessage, Traffic, journal, narrate,
+    RefusalCode, Refused, RunState, STALLED, SentMessage, Traffic, journal, narrate,
 };
 use crate::node::driver::{
     ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder,
@@ -734,7 +734,7 @@ impl NodeService for HostedNode {
             mutant!("skip_link_fault", network.set_rules(rules));
         }
         mutant!("skip_clock_fault", self.spec.clock.set_rate(clock_rate));
-        let is_stalled = disk.delay_us == Some(STALLED_US);
+        let is_stalled = disk.delay_us == Some(STALLED.as_micros());
         let delay = ClusterDuration::from_micros(disk.delay_us.filter(|_| !is_stalled).unwrap_or(0));
         let previous = self.spec.disk.rules();
         // `delay` applies to a whole batch, but `latency_us` applies to each disk operation. A

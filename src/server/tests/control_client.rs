@@ -4,6 +4,7 @@
 use crate::server::control::protocol::{
     Challenge, ControlReply, ControlRequest, FaultView, FromConsole, FromNode, Member, NodeState, Rejection, VERSIONS,
 };
+use crate::util::time::ClusterTime;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -255,7 +256,7 @@ async fn client_escapes_control_characters_in_strings_from_a_node() {
     ];
     let count = kinds.len();
     for what in kinds {
-        console.send(FromNode::Event(ClusterEvent { number: 1, at_us: 1, kind: what })).await;
+        console.send(FromNode::Event(ClusterEvent { number: 1, at: ClusterTime::from_micros(1), kind: what })).await;
     }
     let seen = wait_for_snapshot(&connection, |snapshot| snapshot.node_state.is_some()).await;
     let mut shown = vec![format!("{seen:?}")];

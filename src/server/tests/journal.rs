@@ -51,7 +51,7 @@ fn run(dir: &Path, kind: impl IntoIterator<Item = ClusterEventKind>, ends: bool)
 }
 
 fn descriptions(part: &JournalPart) -> Vec<String> {
-    let event = |kind: &ClusterEventKind| ClusterEvent { number: 0, at_us: 0, kind: kind.clone() };
+    let event = |kind: &ClusterEventKind| ClusterEvent { number: 0, at: ClusterTime::ZERO, kind: kind.clone() };
     part.entries.iter().filter_map(|entry| describe_event(&event(&entry.kind))).collect()
 }
 
@@ -227,7 +227,7 @@ async fn restarted_console_shows_earlier_events() {
         !messages.iter().any(|text| text.contains("SET a") || text.contains("stopped unexpectedly")),
         "{messages:#?}"
     );
-    assert!(view.history.journals.events.windows(2).all(|pair| pair[0].unix_us <= pair[1].unix_us));
+    assert!(view.history.journals.events.windows(2).all(|pair| pair[0].unix_time <= pair[1].unix_time));
     cluster.finish().await;
 }
 

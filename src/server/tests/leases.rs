@@ -1,6 +1,6 @@
 //! Tests of fault leases.
 
-use crate::model::{ClockRate, LinkRule, Links, STALLED_US};
+use crate::model::{ClockRate, LinkRule, Links, STALLED};
 use crate::raft::NodeId;
 use crate::server::control::leases::{
     ALL_FAULTS_MAX, FAULTS_MAX, LeaseEnd, LeaseError, Leases, SILENCE_MS_MAX, TTL_MS_MAX,
@@ -58,10 +58,10 @@ fn disk(number: u64, us: u64, ttl_ms: u64) -> Fault {
 fn injected_disk_stall_and_disk_full_each_end_at_their_own_ttl() {
     let mut leases = Leases::new([1, 2].map(NodeId));
     let full = Fault { disk_delay_us: None, disk_full: true, ..disk(2, 0, 2_000) };
-    for fault in [disk(1, STALLED_US, 1_000), full] {
+    for fault in [disk(1, STALLED.as_micros(), 1_000), full] {
         leases.activate(7, "ann", &fault, 0).unwrap();
     }
-    assert_eq!((leases.disk_delay_us(), leases.is_disk_full()), (Some(STALLED_US), true));
+    assert_eq!((leases.disk_delay_us(), leases.is_disk_full()), (Some(STALLED.as_micros()), true));
     leases.expire(1_000);
     assert_eq!((leases.disk_delay_us(), leases.is_disk_full()), (None, true));
     leases.expire(2_000);

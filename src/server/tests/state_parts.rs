@@ -1,6 +1,7 @@
 //! Tests of the delta encoding of node states.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::model::{
     AlarmKind, Dropped, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, NativeReport, NodeEnvironment,
@@ -13,6 +14,7 @@ use crate::raft::{
 };
 use crate::server::control::protocol::{AlarmText, FaultView, Member, NodeState};
 use crate::server::control::state_parts::{PARTS, StatePartError, apply, changes};
+use crate::util::time::ClusterDuration;
 use bytes::Bytes;
 use proptest::prelude::*;
 
@@ -59,8 +61,9 @@ fn status(few: &mut impl FnMut() -> u64) -> Status {
 /// Returns a random node report. Each field is drawn from a small set of values.
 fn report(few: &mut impl FnMut() -> u64) -> NativeReport {
     let status = status(few);
-    let mut latency = || Latency { p50_us: Some(few()), p99_us: None };
-    let [sync, durable_latency, commit_latency, apply_latency] = [latency(), latency(), latency(), latency()];
+    let sync = Latency { p50: Some(Duration::from_micros(few())), p99: None };
+    let mut latency = || Latency { p50: Some(ClusterDuration::from_micros(few())), p99: None };
+    let [durable_latency, commit_latency, apply_latency] = [latency(), latency(), latency()];
     let metrics = Metrics {
         messages_in: few(),
         messages_out: few(),

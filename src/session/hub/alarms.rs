@@ -5,21 +5,23 @@
 
 use std::mem::discriminant;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::Hub;
 use crate::model::{Alarm, AlarmKind, NodeView, RunState};
 use crate::raft::NodeId;
 use crate::session::member::MemberState;
+use crate::util::time::{ClusterTime, RealTime};
 
-/// An alarm is cleared if it is not reported for this many microseconds of real time. The period
+/// An alarm is cleared if it is not reported for this long. The period
 /// spans several node reports and heartbeats.
-const CLEAR_AFTER_US: u64 = 1_000_000;
+const CLEAR_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct AlarmLog {
     last_number: u64,
-    /// The active alarms, each with the real time in microseconds at which it was last reported.
-    known: Vec<(Alarm, u64)>,
+    /// The active alarms, each with the real time at which it was last reported.
+    known: Vec<(Alarm, RealTime)>,
 }
 
 /// Returns whether two alarms have the same kind and concern the same nodes.
@@ -45,7 +47,7 @@ pub(super) fn mark_halted(nodes: &mut [NodeView], alarms: &[Alarm]) {
 
 impl AlarmLog {
     /// Records the currently reported alarms. Returns the active alarms.
-    pub(super) fn merge(&mut self, found: Vec<Alarm>, real_us: u64, now_us: u64) -> Vec<Alarm> {
+    pub(super) fn merge(&mut self, found: Vec<Alarm>, real_now: RealTime, now: ClusterTime) -> Vec<Alarm> {
         // Match unchanged alarms first. Otherwise an alarm of the same kind with a new text could
         // take over an unchanged alarm's entry in `known`.
         let mut found = found;
@@ -54,34 +56,39 @@ impl AlarmLog {
         for alarm in found {
             let unchanged = self.known.iter().position(|(known, _)| is_unchanged(known, &alarm));
             let changed =
-                || self.known.iter().position(|(known, seen)| *seen != real_us && is_same_kind(known, &alarm));
+                || self.known.iter().position(|(known, seen)| *seen != real_now && is_same_kind(known, &alarm));
             if let Some((known, seen)) = unchanged.or_else(changed).and_then(|index| self.known.get_mut(index)) {
                 known.kind = alarm.kind;
                 known.text = alarm.text;
-                *seen = real_us;
+                *seen = real_now;
                 continue;
             }
             self.last_number += 1;
-            self.known.push((Alarm { number: self.last_number, since_us: now_us, ..alarm }, real_us));
+            self.known.push((Alarm { number: self.last_number, since: now, ..alarm }, real_now));
         }
         // Clear a `Diverged` alarm as soon as it is no longer reported, because new evidence may
         // point to a different member.
-        let grace_us =
-            |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { 0 } else { CLEAR_AFTER_US };
-        self.known.retain(|(alarm, seen)| real_us.saturating_sub(*seen) <= grace_us(alarm));
+        let grace =
+            |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { Duration::ZERO } else { CLEAR_AFTER };
+        self.known.retain(|(alarm, seen)| real_now.since(*seen) <= grace(alarm));
         self.known.iter().map(|(alarm, _)| alarm.clone()).collect()
     }
 }
 
 impl Hub {
     /// Collects the alarms raised by the nodes and by the session's own checks.
-    pub(super) fn collect_alarms(&mut self, states: &[Arc<MemberState>], voters: &[NodeId], now_us: u64) -> Vec<Alarm> {
+    pub(super) fn collect_alarms(
+        &mut self,
+        states: &[Arc<MemberState>],
+        voters: &[NodeId],
+        now: ClusterTime,
+    ) -> Vec<Alarm> {
         let mut found = self.nodes.alarms(&self.config.engine);
         found.extend(super::other_clusters::too_small(self.nodes.all(), &self.launcher.addresses()));
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
         found.extend(super::divergence::alarms(states, voters));
         found.extend_from_slice(self.signals.alarms());
-        self.alarms.merge(found, self.real_us(), now_us)
+        self.alarms.merge(found, self.real_now(), now)
     }
 }
 
@@ -94,14 +101,26 @@ mod tests {
         let mut log = AlarmLog::default();
         let alarm = |seconds: u64| Alarm::new(NodeId(2), format!("waits for {seconds} s"));
         let at = |ms: u64| ms * 1_000;
-        let alarms = log.merge(vec![alarm(1)], at(0), 5_000_000);
-        assert_eq!((alarms[0].number, alarms[0].since_us), (1, 5_000_000));
-        let alarms = log.merge(vec![alarm(2)], at(900), 5_900_000);
+        let alarms = log.merge(vec![alarm(1)], RealTime::from_micros(at(0)), ClusterTime::from_secs(5));
+        assert_eq!((alarms[0].number, alarms[0].since), (1, ClusterTime::from_secs(5)));
+        let alarms = log.merge(vec![alarm(2)], RealTime::from_micros(at(900)), ClusterTime::from_millis(5_900));
         assert_eq!((alarms[0].number, alarms[0].text.as_str()), (1, "waits for 2 s"));
-        assert_eq!(log.merge(Vec::new(), at(1_000), 6_000_000).len(), 1, "the alarm should survive one missing report");
-        assert_eq!(log.merge(Vec::new(), at(2_000), 7_000_000), []);
-        assert_eq!(log.merge(vec![alarm(1)], at(3_000), 8_000_000)[0].number, 2);
+        assert_eq!(
+            log.merge(Vec::new(), RealTime::from_micros(at(1_000)), ClusterTime::from_secs(6)).len(),
+            1,
+            "the alarm should survive one missing report"
+        );
+        assert_eq!(log.merge(Vec::new(), RealTime::from_micros(at(2_000)), ClusterTime::from_secs(7)), []);
+        assert_eq!(log.merge(vec![alarm(1)], RealTime::from_micros(at(3_000)), ClusterTime::from_secs(8))[0].number, 2);
         let about = |node: u64| Alarm { about: NodeId(node), ..Alarm::new(NodeId(2), "another clock".to_owned()) };
-        assert_eq!(log.merge(vec![about(3), about(4), alarm(7), alarm(8)], at(3_100), 8_000_000).len(), 4);
+        assert_eq!(
+            log.merge(
+                vec![about(3), about(4), alarm(7), alarm(8)],
+                RealTime::from_micros(at(3_100)),
+                ClusterTime::from_secs(8)
+            )
+            .len(),
+            4
+        );
     }
 }

@@ -44,7 +44,7 @@ impl Arming {
 }
 
 impl Hub {
-    pub(super) fn arm(&mut self, id: OperationId, access: Access, duration_us: u64, reason: String) -> StartResult {
+    pub(super) fn arm(&mut self, id: OperationId, access: Access, duration: Duration, reason: String) -> StartResult {
         if let Supported::No(message) = self.capabilities.arm {
             return Ok(Progress::Done(message.into()));
         }
@@ -55,12 +55,12 @@ impl Hub {
         }
         if self.config.is_client {
             // Publishing sends the requests ahead of the client's command, which then has its whole timeout.
-            let until = self.clock.now() + Duration::from_micros(duration_us);
+            let until = self.clock.now() + duration;
             self.arming = Arming { current: Some(Armed { access, until, reason }), sent: BTreeMap::new() };
             self.publish();
             return Ok(Progress::Done(format!("armed for {}", access.arming_name())));
         }
-        let request = ControlRequest::Arm { access, duration_ms: duration_us / 1000, reason: reason.clone() };
+        let request = ControlRequest::Arm { access, duration_ms: duration.as_millis() as u64, reason: reason.clone() };
         let requests = self.nodes.ids().into_iter().map(|node| (node, request.clone(), None)).collect();
         let sent = self.send_until_first_success(requests);
         let sent_at = self.clock.now();
@@ -81,12 +81,11 @@ impl Hub {
             }
             let now = hub.clock.now();
             let shown = Untrusted::from(reason.as_str()).display_max(200);
-            let mut done =
-                format!("armed for {}, {}: {shown}", access.arming_name(), units::exact_duration(duration_us));
+            let mut done = format!("armed for {}, {}: {shown}", access.arming_name(), units::exact_duration(duration));
             if !refused.is_empty() {
                 done = format!("{done}; failed on {}", combine_errors(&refused));
             }
-            hub.arming.current = Some(Armed { access, until: now + Duration::from_micros(duration_us), reason: shown });
+            hub.arming.current = Some(Armed { access, until: now + duration, reason: shown });
             hub.publish();
             hub.answer(id, Answer::Done(done));
         });
@@ -166,7 +165,7 @@ impl Hub {
                 let left = armed.until.saturating_duration_since(self.clock.now());
                 let access = armed.access;
                 let reason = armed.reason.clone();
-                SessionMode::Armed { access, remaining_us: left.as_micros() as u64, reason }
+                SessionMode::Armed { access, remaining: left, reason }
             }
             None => SessionMode::Observe,
         }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use crate::model::{AlarmKind, ClusterView, ConnectFailure, RefusalCode, Refused, RunState, SessionMode};
 use crate::raft::{NodeId, format_node_ids};
 
-/// Clients stop waiting for a node that has been unreachable for this many microseconds.
-const GONE_AFTER_US: u64 = 1_000_000;
+/// Clients stop waiting for a node that has been unreachable for this long.
+const GONE_AFTER: Duration = Duration::from_secs(1);
 
 /// Returns the reason why no leader can be elected until the user restarts a node, heals the
 /// network or resumes the clock. Always returns `None` for a remote cluster, which others may
@@ -54,7 +54,7 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
     match &view.node(node)?.run_state {
         state if is_down(state) => Some(format!("{node} is down: restart it first")),
         RunState::Paused => Some(format!("{node} is frozen: thaw it first")),
-        RunState::Unreachable { since_us, reason } if view.real_us.saturating_sub(*since_us) >= GONE_AFTER_US => {
+        RunState::Unreachable { since, reason } if view.real_now.since(*since) >= GONE_AFTER => {
             Some(format!("{node} cannot be reached: {reason}"))
         }
         _ => None,
@@ -65,7 +65,7 @@ pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
 pub(super) fn next_gone_in(view: &ClusterView) -> Option<Duration> {
     for node in &view.nodes {
         if matches!(node.run_state, RunState::Unreachable { .. }) && is_gone(view, node.id).is_none() {
-            return Some(Duration::from_micros(GONE_AFTER_US));
+            return Some(GONE_AFTER);
         }
     }
     None

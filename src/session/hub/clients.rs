@@ -26,6 +26,7 @@ use crate::check::history::EncodedCall;
 use crate::check::live::Invocation;
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
+use crate::model::TICK;
 use crate::model::exchange::{ControlReply, RequestError};
 use crate::model::request::ControlRequest;
 use crate::model::{Access, Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
@@ -36,10 +37,13 @@ use crate::session::clock::SessionClock;
 use crate::session::member::{NodeHandle, ReplyResult};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
-use crate::util::time::ClusterDuration;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
-/// The delay before a client looks for a leader again, in microseconds of cluster time.
-const RETRY_DELAY_US: u64 = 20_000;
+/// The delay before a client looks for a leader again.
+const RETRY_DELAY: ClusterDuration = ClusterDuration::from_millis(20);
+
+/// The grace period after a deadline in real time. One in cluster time gets `RETRY_DELAY`.
+const REAL_GRACE: Duration = Duration::from_millis(20);
 
 /// How long an application's request waits for nothing but its reply.
 const CLIENT_FIRST_CHECK: Duration = Duration::from_millis(100);
@@ -77,7 +81,7 @@ impl Connected {
 
 struct Shared {
     clock: Arc<dyn SessionClock>,
-    timeout_us: u64,
+    timeout: ClusterDuration,
     nodes: Mutex<Connected>,
     stats: Mutex<ClientStats>,
     sessions: ClientSessions,
@@ -96,7 +100,7 @@ struct Shared {
 #[derive(Clone, Copy)]
 enum Deadline {
     Real(Instant),
-    Cluster(u64),
+    Cluster(ClusterTime),
 }
 
 impl Deadline {
@@ -112,23 +116,23 @@ impl Deadline {
     fn has_passed(self, clock: &dyn SessionClock) -> bool {
         match self {
             Self::Real(at) => clock.now() >= at,
-            Self::Cluster(at_us) => clock.cluster_now().0 >= at_us,
+            Self::Cluster(at) => clock.cluster_now().0 >= at,
         }
     }
 
     /// Returns whether the deadline and a short grace period have both passed.
     fn is_past_grace(self, clock: &dyn SessionClock) -> bool {
         match self {
-            Self::Real(at) => clock.now() >= at + Duration::from_micros(RETRY_DELAY_US),
-            Self::Cluster(at_us) => clock.cluster_now().0 >= at_us + RETRY_DELAY_US,
+            Self::Real(at) => clock.now() >= at + REAL_GRACE,
+            Self::Cluster(at) => clock.cluster_now().0 >= at + RETRY_DELAY,
         }
     }
 
     /// Sleeps until the deadline and a short grace period have both passed.
     fn sleep_past_grace(self, clock: &dyn SessionClock) -> BoxFuture<'static, ()> {
         match self {
-            Self::Real(at) => clock.sleep_until(at + Duration::from_micros(RETRY_DELAY_US)),
-            Self::Cluster(at_us) => clock.cluster_sleep_until(at_us + RETRY_DELAY_US),
+            Self::Real(at) => clock.sleep_until(at + REAL_GRACE),
+            Self::Cluster(at) => clock.cluster_sleep_until(at + RETRY_DELAY),
         }
     }
 }
@@ -136,7 +140,7 @@ impl Deadline {
 /// The start time and deadline of a client request.
 #[derive(Clone, Copy)]
 struct RequestTimer {
-    at_us: u64,
+    at: ClusterTime,
     deadline: Deadline,
 }
 
@@ -167,11 +171,11 @@ impl Clients {
         checker: Option<SharedChecker>,
         rollback: Arc<Rollback>,
     ) -> Self {
-        let timeout_us = timeout_ticks * crate::raft::TICK_US;
+        let timeout = timeout_ticks * TICK;
         Self {
             shared: Arc::new(Shared {
                 clock,
-                timeout_us,
+                timeout,
                 nodes: Mutex::default(),
                 stats: Mutex::default(),
                 sessions: ClientSessions::default(),
@@ -220,7 +224,7 @@ impl Clients {
         &*self.shared.clock
     }
 
-    pub(super) fn now_us(&self) -> u64 {
+    pub(super) fn now(&self) -> ClusterTime {
         self.shared.clock.cluster_now().0
     }
 
@@ -247,7 +251,7 @@ impl Clients {
         loop {
             let sequence = match via {
                 Some(_) => None,
-                None => match self.shared.sessions.assign(timer.at_us) {
+                None => match self.shared.sessions.assign(timer.at) {
                     Assignment::Sequence(sequence) => Some(sequence),
                     Assignment::Disabled if !self.resume_sessions() => None,
                     Assignment::Disabled | Assignment::NotOpen => match Box::pin(self.assign_sequence(timer)).await {
@@ -314,7 +318,7 @@ impl Clients {
             // Translation failed, because the text is invalid or no node responded.
             answer => return answer,
         };
-        let mut answer = send(request, RequestTimer { at_us: self.now_us(), ..timer }).await;
+        let mut answer = send(request, RequestTimer { at: self.now(), ..timer }).await;
         if let Answer::Client {
             outcome: ClientOutcome::Applied { reply, .. } | ClientOutcome::Value { reply, .. },
             ..
@@ -376,7 +380,7 @@ impl Clients {
     async fn assign_sequence(&self, timer: RequestTimer) -> Result<Option<Sequence>, Answer> {
         let sessions = &self.shared.sessions;
         loop {
-            match sessions.assign(self.now_us()) {
+            match sessions.assign(self.now()) {
                 Assignment::Sequence(sequence) => return Ok(Some(sequence)),
                 Assignment::Disabled => return Ok(None),
                 Assignment::NotOpen => {}
@@ -387,10 +391,10 @@ impl Clients {
                 () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
                     let reason = self.explain(timed_out("no session could be opened in time; check the nodes with `status`"));
                     let outcome = ClientOutcome::NotApplied { reason };
-                    return Err(Answer::Client { outcome, node: None, elapsed_us: self.now_us() - timer.at_us });
+                    return Err(Answer::Client { outcome, node: None, elapsed: self.now().since(timer.at) });
                 }
             };
-            if !matches!(sessions.assign(self.now_us()), Assignment::NotOpen) {
+            if !matches!(sessions.assign(self.now()), Assignment::NotOpen) {
                 continue;
             }
             let mut answer =
@@ -398,17 +402,17 @@ impl Clients {
             self.rollback().withhold(&mut answer);
             match answer {
                 Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } => {
-                    sessions.opened(position.index, self.now_us());
+                    sessions.opened(position.index, self.now());
                 }
-                Answer::Refused { code: RefusalCode::Unsupported, .. } => sessions.disable(self.now_us()),
+                Answer::Refused { code: RefusalCode::Unsupported, .. } => sessions.disable(self.now()),
                 Answer::Client {
                     outcome: ClientOutcome::NotApplied { reason: FailureReason::Unconfirmed },
                     node,
-                    elapsed_us,
+                    elapsed,
                 } => {
                     let reason =
                         timed_out("no majority confirmed the client's new session in time, so the write was not sent");
-                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason }, node, elapsed_us });
+                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason }, node, elapsed });
                 }
                 answer => return Err(answer),
             }
@@ -436,12 +440,12 @@ impl Clients {
 
     /// Starts the timeout of a client request.
     fn begin(&self, timeout: Option<Duration>) -> RequestTimer {
-        let at_us = self.now_us();
+        let at = self.now();
         let deadline = match timeout {
             Some(timeout) => Deadline::Real(self.shared.clock.now() + timeout),
-            None => Deadline::Cluster(at_us + self.shared.timeout_us),
+            None => Deadline::Cluster(at + self.shared.timeout),
         };
-        RequestTimer { at_us, deadline }
+        RequestTimer { at, deadline }
     }
 
     /// Sends a request to a suitable node, retrying until it is answered or the deadline passes.
@@ -455,7 +459,7 @@ impl Clients {
             matches!(request, ControlRequest::Read { level: ReadLevel::Local, .. } | ControlRequest::Translate(_));
         let mut state = RequestState::new(&request);
         let mut views = None;
-        let answer = |outcome, node| Answer::Client { outcome, node, elapsed_us: self.now_us() - timer.at_us };
+        let answer = |outcome, node| Answer::Client { outcome, node, elapsed: self.now().since(timer.at) };
         let floor = self.rollback().floor();
         loop {
             if let Some(reason) = self.rollback().reason() {
@@ -535,7 +539,7 @@ impl Clients {
             }
         };
         tokio::select! {
-            () = clock.cluster_sleep_until(self.now_us() + RETRY_DELAY_US) => {}
+            () = clock.cluster_sleep_until(self.now() + RETRY_DELAY) => {}
             () = deadline.sleep_past_grace(clock) => {}
             () = comes_first => {}
         }
@@ -596,11 +600,7 @@ impl Clients {
         let clock = &self.shared.clock;
         let is_repeatable = matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
-        let interval = if self.is_client() {
-            CLIENT_FIRST_CHECK
-        } else {
-            clock.to_real(ClusterDuration::from_micros(RETRY_DELAY_US))
-        };
+        let interval = if self.is_client() { CLIENT_FIRST_CHECK } else { clock.to_real(RETRY_DELAY) };
         let silent = |reason: String| Err(RequestError { was_sent: true, message: reason });
         let mut pending = handle.send(request.clone(), None);
         let sent_at = clock.now();
@@ -649,7 +649,7 @@ impl Clients {
         }
     }
 
-    pub(super) fn view(&self, now_us: u64) -> ClientsView {
+    pub(super) fn view(&self, now: ClusterTime) -> ClientsView {
         let mut stats = lock(&self.shared.stats);
         ClientsView {
             applied: stats.applied.total(),
@@ -657,7 +657,7 @@ impl Clients {
             unknown: stats.unknown,
             reads: stats.reads,
             waiting: stats.waiting,
-            applied_per_second: stats.applied.per_second(now_us),
+            applied_per_second: stats.applied.per_second(now.as_micros()),
             latency: stats.latency.latency_with_slowest(),
         }
     }
@@ -690,25 +690,25 @@ impl<'a> InFlightWrite<'a> {
         }
         let shared = &self.clients.shared;
         self.clients.record_result(self.invoked.take(), answer);
-        let now_us = self.clients.now_us();
+        let now = self.clients.now();
         let mut stats = lock(&shared.stats);
         stats.waiting -= 1;
         match answer {
-            Answer::Client { outcome: ClientOutcome::Applied { .. }, elapsed_us, .. } => {
+            Answer::Client { outcome: ClientOutcome::Applied { .. }, elapsed, .. } => {
                 stats.applied.add(1);
-                stats.latency.add(*elapsed_us);
+                stats.latency.add(elapsed.as_micros());
             }
             Answer::Client { outcome: ClientOutcome::Unknown { .. }, .. } => stats.unknown += 1,
             _ => stats.not_applied += 1,
         }
-        stats.applied.per_second(now_us);
+        stats.applied.per_second(now.as_micros());
     }
 }
 
 impl Drop for InFlightWrite<'_> {
     fn drop(&mut self) {
         let outcome = ClientOutcome::Unknown { reason: "the request was canceled before a response arrived".into() };
-        self.count(&mut Answer::Client { outcome, node: None, elapsed_us: 0 });
+        self.count(&mut Answer::Client { outcome, node: None, elapsed: ClusterDuration::ZERO });
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) fn alarms(states: &[Arc<MemberState>], voters: &[NodeId]) -> Vec<Alar
 pub(super) fn update_safety(view: &mut ClusterView, states: &[Arc<MemberState>]) {
     let verdict = if let Some(alarm) = view.data_alarm() {
         let node = (alarm.kind == AlarmKind::Diverged { is_outlier: true }).then_some(alarm.about);
-        SafetyVerdict::Violated { evidence: alarm.text.clone(), node, at_us: alarm.since_us }
+        SafetyVerdict::Violated { evidence: alarm.text.clone(), node, at: alarm.since }
     } else if states.iter().any(|state| !state.revisions.is_empty()) {
         let all_agree_with = |one: &Arc<MemberState>| {
             states.iter().all(|other| find_pair(one, other, RevisionSample::confirms).is_some())

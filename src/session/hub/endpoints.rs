@@ -22,7 +22,7 @@ pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed
     let is_expected = reach.failure == Some(ConnectFailure::Route)
         || listed.contains(&reach.address)
         || ((discovery_works || needs_pod) && !reach.address.is_empty());
-    let has_responded = reach.age_us.is_some() || matches!(reach.failure, Some(ConnectFailure::Reported(_)));
+    let has_responded = reach.age.is_some() || matches!(reach.failure, Some(ConnectFailure::Reported(_)));
     reach.indirect.is_out_of_reach = !is_expected && !has_responded;
 
     let is_guess = live().filter_map(Node::polled).any(|polled| polled.guessed.contains(&member.id));

@@ -16,6 +16,7 @@ use crate::model::{
     RunState, journal,
 };
 use crate::raft::{Index, NodeId};
+use crate::util::time::ClusterTime;
 
 /// The capacity of the channel that carries events and answers to the session.
 const OBSERVATIONS_MAX: usize = 8_192;
@@ -107,7 +108,7 @@ impl Responder {
 impl Hub {
     pub(super) fn on_event(&mut self, event: ClusterEvent) {
         self.safety.record_event(&event);
-        let ClusterEvent { at_us, mut kind, .. } = event;
+        let ClusterEvent { at, mut kind, .. } = event;
         let masks = self.masks_values();
         let commands = self.commands();
         if let ClusterEventKind::Applied { index, previous_index, command, .. } = &mut kind {
@@ -130,10 +131,10 @@ impl Hub {
             && self.capabilities.owns_cluster
         {
             for lost in self.elections.record(*node, event, &self.publisher.latest().members) {
-                self.emit_at(at_us, lost);
+                self.emit_at(at, lost);
             }
         }
-        self.emit_at(at_us, kind);
+        self.emit_at(at, kind);
     }
 
     pub(super) fn emit(&mut self, kind: ClusterEventKind) {
@@ -150,10 +151,10 @@ impl Hub {
         self.emit(ClusterEventKind::Forecast { message: insight::describe_past_forecast(past), was_correct });
     }
 
-    pub(super) fn emit_at(&mut self, at_us: u64, kind: ClusterEventKind) {
+    pub(super) fn emit_at(&mut self, at: ClusterTime, kind: ClusterEventKind) {
         self.events.last_number += 1;
         self.busy_at = self.clock.now();
-        let event = Arc::new(ClusterEvent { number: self.events.last_number, at_us, kind });
+        let event = Arc::new(ClusterEvent { number: self.events.last_number, at, kind });
         self.publisher.record_event(&event);
         self.record_early_event(&event);
         self.events.send_event(event);
@@ -175,15 +176,12 @@ impl Hub {
                     && view.session.hosting != crate::model::Hosting::InProcess
                 {
                     self.emit_at(
-                        view.now_us,
+                        view.now,
                         ClusterEventKind::Note { node: node.id, note: journal::RESTART_NOTE.to_owned() },
                     );
                 }
                 self.events.run_states.insert(node.id, node.run_state.clone());
-                self.emit_at(
-                    view.now_us,
-                    ClusterEventKind::RunState { node: node.id, run_state: node.run_state.clone() },
-                );
+                self.emit_at(view.now, ClusterEventKind::RunState { node: node.id, run_state: node.run_state.clone() });
             }
         }
     }

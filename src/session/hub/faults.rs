@@ -20,6 +20,7 @@ use crate::model::{ActiveFault, ClockRate, LinkRule, LinkState, Links, Operation
 use crate::raft::{Epoch, NodeId};
 use crate::session::member::MemberState;
 use crate::transport::faults::Rules;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// How long a node keeps a fault that has no time limit. The session keeps renewing this lease.
 pub(super) const RENEWED_LEASE: Duration = Duration::from_mins(1);
@@ -50,7 +51,7 @@ pub(super) struct InjectedFault {
     text: String,
     /// The fault's link rules, each for one directed link.
     links: Vec<(Links, LinkRule)>,
-    disk_delay_us: Option<u64>,
+    disk_delay: Option<ClusterDuration>,
     disk_full: bool,
     clock_rate: Option<ClockRate>,
     is_split: bool,
@@ -70,7 +71,7 @@ pub(super) struct FaultSpec {
     /// A description of the fault, in command syntax.
     pub(super) text: String,
     pub(super) links: Vec<(Links, LinkRule)>,
-    pub(super) disk_delay_us: Option<u64>,
+    pub(super) disk_delay: Option<ClusterDuration>,
     pub(super) disk_full: bool,
     pub(super) clock_rate: Option<ClockRate>,
     /// Whether the fault divides the cluster, so that a new member has to be on one side.
@@ -101,7 +102,7 @@ impl InjectedFault {
             number: self.number,
             text: self.text.clone(),
             links: self.links.clone(),
-            disk_delay_us: self.disk_delay_us,
+            disk_delay_us: self.disk_delay.map(ClusterDuration::as_micros),
             disk_full: self.disk_full,
             clock_rate: self.clock_rate,
             ttl_ms: (self.lease(now).as_millis() as u64).max(1),
@@ -124,7 +125,7 @@ impl InjectedFault {
     }
 
     fn is_noop(&self) -> bool {
-        let affects_node = self.is_crash || self.disk_delay_us.is_some() || self.disk_full || self.clock_rate.is_some();
+        let affects_node = self.is_crash || self.disk_delay.is_some() || self.disk_full || self.clock_rate.is_some();
         (self.links.is_empty() && !affects_node) || self.nodes.is_empty()
     }
 }
@@ -171,12 +172,12 @@ impl InjectedFaults {
     /// Registers a fault that is about to be installed, and returns its number.
     pub(super) fn add(&mut self, spec: FaultSpec, ttl: Option<Duration>, now: Instant) -> u64 {
         self.last_number += 1;
-        let FaultSpec { text, links, disk_delay_us, disk_full, clock_rate, is_split, is_crash, nodes } = spec;
+        let FaultSpec { text, links, disk_delay, disk_full, clock_rate, is_split, is_crash, nodes } = spec;
         self.all.push(InjectedFault {
             number: self.last_number,
             text,
             links,
-            disk_delay_us,
+            disk_delay,
             disk_full,
             clock_rate,
             is_split,
@@ -287,10 +288,10 @@ impl InjectedFaults {
         now: Instant,
     ) -> FaultUpdates {
         self.change(except, now, |fault| {
-            let Some(delay_us) = fault.disk_delay_us else { return };
+            let Some(delay) = fault.disk_delay else { return };
             if !fault.nodes.is_disjoint(nodes) {
                 fault.nodes.retain(|node| !nodes.contains(node));
-                fault.text = format_per_node(&fault.nodes, |node| Operation::SlowDisk { node, delay_us });
+                fault.text = format_per_node(&fault.nodes, |node| Operation::SlowDisk { node, delay });
             }
         })
     }
@@ -317,8 +318,8 @@ impl InjectedFaults {
         let Some(newest) = self.get(number).cloned() else { return Vec::new() };
         let same = |fault: &mut InjectedFault| {
             fault.number != number
-                && (&fault.links, fault.disk_delay_us, fault.disk_full, fault.clock_rate, &fault.nodes)
-                    == (&newest.links, newest.disk_delay_us, newest.disk_full, newest.clock_rate, &newest.nodes)
+                && (&fault.links, fault.disk_delay, fault.disk_full, fault.clock_rate, &fault.nodes)
+                    == (&newest.links, newest.disk_delay, newest.disk_full, newest.clock_rate, &newest.nodes)
         };
         let duplicates: Vec<_> = self.all.extract_if(.., same).collect();
         duplicates.iter().flat_map(|fault| fault.nodes.iter().map(|node| (*node, fault.number))).collect()
@@ -397,7 +398,7 @@ pub(super) fn affected_nodes(rules: &[(Links, LinkRule)]) -> BTreeSet<NodeId> {
 pub(super) struct ReportedFaults {
     /// Maps a fault's ID to the number shown to the user and the time the fault was first seen. The
     /// ID consists of a session and that session's own number for the fault.
-    seen: BTreeMap<(u128, u64), (u64, u64)>,
+    seen: BTreeMap<(u128, u64), (u64, ClusterTime)>,
     last_number: u64,
     active: Vec<ActiveFault>,
 }
@@ -414,29 +415,29 @@ impl ReportedFaults {
         session: u128,
         states: &[Arc<MemberState>],
 
-        now_us: u64,
+        now: ClusterTime,
     ) -> (Vec<ActiveFault>, Vec<String>) {
         let mut merged: BTreeMap<(u128, u64), ActiveFault> = BTreeMap::new();
         for (node, fault) in states.iter().flat_map(|state| state.faults.iter().map(|fault| (state.id, fault))) {
             let key = (fault.session, fault.number);
-            let (number, since_us) = *self.seen.entry(key).or_insert_with(|| {
+            let (number, since) = *self.seen.entry(key).or_insert_with(|| {
                 self.last_number += 1;
-                (self.last_number, now_us)
+                (self.last_number, now)
             });
-            let left_us = fault.remaining_ms.saturating_mul(1_000);
+            let left = Duration::from_millis(fault.remaining_ms);
             let active = merged.entry(key).or_insert_with(|| ActiveFault {
                 number,
                 text: fault.text.clone(),
                 nodes: Vec::new(),
-                disk_delay_us: fault.disk_delay_us,
+                disk_delay: fault.disk_delay_us.map(ClusterDuration::from_micros),
                 disk_full: fault.disk_full,
-                since_us,
-                remaining_us: None,
+                since,
+                remaining: None,
                 injected_by: Some(fault.injected_by.clone()),
                 is_ours: fault.session == session,
             });
             active.nodes.push(node);
-            active.remaining_us = active.remaining_us.max(Some(left_us));
+            active.remaining = active.remaining.max(Some(left));
         }
         self.seen.retain(|key, _| merged.contains_key(key));
         let mut faults: Vec<_> = merged.into_values().collect();

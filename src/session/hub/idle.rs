@@ -12,13 +12,15 @@ use tokio::sync::mpsc;
 
 use super::{Hub, URGENT_VIEW_INTERVAL, VIEW_INTERVAL};
 use crate::insight;
+use crate::model::Pace;
 use crate::model::Request;
 use crate::transport::net::BoxFuture;
+use crate::util::time::ClusterDuration;
 
 /// A cluster is considered idle after this long without events or operations.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
-/// The interval between views of an idle cluster, in microseconds.
-const IDLE_VIEW_INTERVAL_US: u64 = 1_000_000;
+/// The interval between views of an idle cluster.
+const IDLE_VIEW_INTERVAL: ClusterDuration = ClusterDuration::from_secs(1);
 /// The interval at which idle nodes report their state without being polled.
 const IDLE_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The same during a backup. At the full rate, three nodes would take half of a link of 256 kbit/s.
@@ -63,8 +65,8 @@ impl Hub {
         let mut request = None;
         while let Some(changed) = self.wakeups_if_idle() {
             self.nodes.set_report_interval(IDLE_REPORT_INTERVAL);
-            let next_second =
-                Duration::from_micros(IDLE_VIEW_INTERVAL_US - self.clock.cluster_now().0 % IDLE_VIEW_INTERVAL_US);
+            let (now, _) = self.clock.cluster_now();
+            let next_second = Pace::REAL.to_real(now.next_boundary(IDLE_VIEW_INTERVAL).since(now));
             tokio::select! {
                 biased;
                 next = receiver.recv() => {
@@ -89,9 +91,9 @@ impl Hub {
     pub(super) async fn refresh(&mut self) {
         self.nodes.poll(self.clock.now());
         let nodes = self.nodes.all();
-        let round_trip_us = nodes.iter().filter_map(|node| node.snapshot.round_trip_us).max().unwrap_or(0);
+        let round_trip = nodes.iter().filter_map(|node| node.snapshot.round_trip).max().unwrap_or_default();
         let until = self.clock.now() + REFRESH_TIMEOUT;
-        let mut poll_at = until.min(self.clock.now() + Duration::from_micros(round_trip_us));
+        let mut poll_at = until.min(self.clock.now() + round_trip);
         for node in nodes {
             node.handle.refresh();
         }

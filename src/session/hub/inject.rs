@@ -15,13 +15,14 @@ use super::{FaultDuration, Hub, REQUEST_TIMEOUT};
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
-    ActiveFault, Answer, ClockRate, LinkRule, LinkState, Links, Operation, OperationId, RefusalCode, Refused,
-    STALLED_US, StoredFile, Target, grammar, impact,
+    ActiveFault, Answer, ClockRate, LinkRule, LinkState, Links, Operation, OperationId, RefusalCode, Refused, STALLED,
+    StoredFile, Target, grammar, impact,
 };
 use crate::raft::{NodeId, format_node_ids};
 use crate::session::member::{MemberState, ReplyResult};
 use crate::transport::faults::Rules;
 use crate::util::mutants::mutant;
+use crate::util::time::ClusterDuration;
 use crate::util::units::exact_duration;
 
 /// The link rule that drops all messages.
@@ -167,27 +168,27 @@ impl Hub {
         self.inject(id, NewFault { spec, target, replaces_cuts: kind == LinkFaultKind::Partition, done })
     }
 
-    pub(super) fn slow_disk(&mut self, id: OperationId, target: Target, delay_us: u64) -> StartResult {
+    pub(super) fn slow_disk(&mut self, id: OperationId, target: Target, delay: ClusterDuration) -> StartResult {
         let nodes = self.members().targets(target)?;
-        let done = match delay_us {
-            STALLED_US => format!("the disk of {} is stalled", format_node_ids(&nodes)),
-            0 => format!("disk writes on {} are back to normal speed", format_node_ids(&nodes)),
-            _ => format!("each disk write on {} takes {} longer", format_node_ids(&nodes), exact_duration(delay_us)),
+        let done = match delay {
+            STALLED => format!("the disk of {} is stalled", format_node_ids(&nodes)),
+            ClusterDuration::ZERO => format!("disk writes on {} are back to normal speed", format_node_ids(&nodes)),
+            _ => format!("each disk write on {} takes {} longer", format_node_ids(&nodes), exact_duration(delay)),
         };
         let text = match target {
-            Target::All => grammar::print(&Operation::SlowDisk { node: target, delay_us }),
-            Target::Node(_) | Target::Leader => format_per_node(&nodes, |node| Operation::SlowDisk { node, delay_us }),
+            Target::All => grammar::print(&Operation::SlowDisk { node: target, delay }),
+            Target::Node(_) | Target::Leader => format_per_node(&nodes, |node| Operation::SlowDisk { node, delay }),
         };
         let nodes: BTreeSet<_> = nodes.into_iter().collect();
-        if delay_us == 0 {
+        if delay == ClusterDuration::ZERO {
             let now = self.clock.now();
             let changed = self.faults.remove_disk_delays(None, &nodes, now);
             let slows =
-                |fault: &ActiveFault| fault.disk_delay_us.is_some() && fault.nodes.iter().any(|it| nodes.contains(it));
+                |fault: &ActiveFault| fault.disk_delay.is_some() && fault.nodes.iter().any(|it| nodes.contains(it));
             let is_active = self.reported_faults.active().iter().any(slows);
             return self.remove_injected(id, changed, is_active, &Operation::Heal, done);
         }
-        let spec = FaultSpec { text, disk_delay_us: Some(delay_us), nodes, ..FaultSpec::default() };
+        let spec = FaultSpec { text, disk_delay: Some(delay), nodes, ..FaultSpec::default() };
         self.inject(id, NewFault { spec, target, replaces_cuts: false, done })
     }
 
@@ -271,7 +272,7 @@ impl Hub {
     /// Installs a fault on all nodes that it affects, or on none.
     fn inject(&mut self, id: OperationId, new: NewFault) -> StartResult {
         let NewFault { spec, target, replaces_cuts, done } = new;
-        let FaultSpec { links, disk_delay_us, clock_rate, nodes: all, .. } = spec.clone();
+        let FaultSpec { links, disk_delay, clock_rate, nodes: all, .. } = spec.clone();
         let breaks_quorum = {
             let view = self.publisher.latest();
             impact::leaves_no_majority(&view.members, &view.links, &links)
@@ -318,7 +319,7 @@ impl Hub {
                 done = format!("{done}; {} {when}", format_node_ids(&disconnected));
             }
             let now = hub.clock.now();
-            let changed = match (disk_delay_us, clock_rate) {
+            let changed = match (disk_delay, clock_rate) {
                 (Some(_), _) => hub.faults.remove_disk_delays(Some(number), &all, now),
                 (_, Some(_)) => hub.faults.remove_clock_skews(Some(number), &all, now),
                 (None, None) => hub.faults.remove_link_rules(Some(number), now, |from, to, existing| {

@@ -17,11 +17,11 @@ use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::clock::SessionClock;
 use crate::session::member::ReplyResult;
-use crate::util::time::ClusterDuration;
+use crate::util::time::{ClusterTime, UnixTime};
 
-/// The length of the session's startup phase, in microseconds. Events that the session missed
+/// The length of the session's startup phase. Events that the session missed
 /// during this phase are recovered from the nodes' journals.
-const STARTUP_WINDOW_US: u64 = 10_000_000;
+const STARTUP_WINDOW: Duration = Duration::from_secs(10);
 
 /// The delay before a failed journal request is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -40,14 +40,14 @@ pub(super) struct Journals {
     in_flight: usize,
     /// The notable events that were emitted just after the session started.
     early_events: Vec<Arc<ClusterEvent>>,
-    /// The wall-clock time at which cluster time began, in microseconds since the Unix epoch.
-    began_unix_us: u64,
+    /// The wall-clock time at which cluster time began.
+    began_unix: UnixTime,
 }
 
 impl Journals {
     pub(super) fn new(clock: &dyn SessionClock) -> Self {
-        let uptime = clock.to_real(ClusterDuration::from_micros(clock.cluster_now().0));
-        Self { began_unix_us: clock.unix_us().saturating_sub(uptime.as_micros() as u64), ..Self::default() }
+        let uptime = clock.to_real(clock.cluster_now().0.since_start());
+        Self { began_unix: clock.unix_time().saturating_sub(uptime), ..Self::default() }
     }
 }
 
@@ -75,12 +75,12 @@ impl Hub {
         for node in self.nodes.ids().into_iter().filter(due).collect::<Vec<_>>() {
             self.journals.requested.insert(node, None);
             let replies = self.send_all(vec![(node, ControlRequest::Journal, None)], REQUEST_TIMEOUT);
-            let requested_unix_us = self.clock.unix_us();
+            let requested = self.clock.unix_time();
             self.journals.in_flight += 1;
             self.spawn_then(replies, move |hub, replies| {
                 hub.journals.in_flight -= 1;
                 for (node, answer) in replies {
-                    hub.on_journal(node, requested_unix_us, answer);
+                    hub.on_journal(node, requested, answer);
                 }
             });
         }
@@ -107,10 +107,10 @@ impl Hub {
         progress_at
     }
 
-    /// Remembers a milestone event seen during `STARTUP_WINDOW_US`. A node's journal may contain
+    /// Remembers a milestone event seen during `STARTUP_WINDOW`. A node's journal may contain
     /// the same event, which must not be emitted twice.
     pub(super) fn record_early_event(&mut self, event: &Arc<ClusterEvent>) {
-        let is_early = self.real_us() < STARTUP_WINDOW_US;
+        let is_early = self.real_now().since_start() < STARTUP_WINDOW;
         if is_early && self.config.follow_events && is_milestone(&event.kind) {
             self.journals.early_events.push(Arc::clone(event));
         } else if !is_early {
@@ -120,36 +120,38 @@ impl Hub {
 
     /// Returns the journal events that occurred after the session started but before the node was
     /// connected, such as the node's startup and the first election.
-    fn missed_events(&self, part: &JournalPart) -> Vec<(u64, ClusterEventKind)> {
+    fn missed_events(&self, part: &JournalPart) -> Vec<(ClusterTime, ClusterEventKind)> {
         // A pace other than `Pace::REAL` implies a local cluster, and the session misses no events
         // of such a cluster.
-        if !self.config.follow_events || self.real_us() >= STARTUP_WINDOW_US || self.launcher.info().pace != Pace::REAL
+        if !self.config.follow_events
+            || self.real_now().since_start() >= STARTUP_WINDOW
+            || self.launcher.info().pace != Pace::REAL
         {
             return Vec::new();
         }
-        let (now_us, _) = self.clock.cluster_now();
+        let (now, _) = self.clock.cluster_now();
         let is_new = |entry: &&JournalEntry| {
             matches!(entry.kind, ClusterEventKind::Node { .. })
                 && !self.journals.early_events.iter().any(|event| event.kind == entry.kind)
         };
         let when = |entry: &JournalEntry| {
-            let ago_us = part.now_unix_us.saturating_sub(entry.unix_us);
-            Some((now_us.checked_sub(ago_us)?, entry.kind.clone()))
+            let ago = Duration::from_micros(part.now_unix_us.saturating_sub(entry.unix_us));
+            Some((now.checked_sub(Pace::REAL.to_cluster(ago))?, entry.kind.clone()))
         };
         part.entries.iter().filter(is_new).filter_map(when).collect()
     }
 
-    fn on_journal(&mut self, node: NodeId, requested_unix_us: u64, answer: ReplyResult) {
+    fn on_journal(&mut self, node: NodeId, requested: UnixTime, answer: ReplyResult) {
         match answer {
             Ok(ControlReply::Journal(part)) => {
-                for (at_us, kind) in self.missed_events(&part) {
-                    self.emit_at(at_us, kind);
+                for (at, kind) in self.missed_events(&part) {
+                    self.emit_at(at, kind);
                 }
                 // Estimate the local time at which the node read its own clock. It did so between
-                // `requested_unix_us` and now. If the node's reading falls in that range, assume
+                // `requested` and now. If the node's reading falls in that range, assume
                 // that the two clocks agree.
-                let read_unix_us = part.now_unix_us.max(requested_unix_us).min(self.clock.unix_us());
-                self.publisher.history_mut().add_journal(node, *part, read_unix_us, self.journals.began_unix_us);
+                let read_at = UnixTime::from_micros(part.now_unix_us).max(requested).min(self.clock.unix_time());
+                self.publisher.history_mut().add_journal(node, *part, read_at, self.journals.began_unix);
                 self.signals.invalidate();
             }
             Ok(ControlReply::Refused { code: RefusalCode::Unsupported, .. }) => {

@@ -10,6 +10,7 @@ use crate::machine::CommandSet;
 use crate::model::{Answer, LoadView, OperationId};
 use crate::node::ClientOutcome;
 use crate::util::sync::lock;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The maximum number of in-flight load commands. Further commands are skipped.
 const IN_FLIGHT_MAX: u64 = 1_024;
@@ -41,7 +42,7 @@ pub(super) struct Load {
     /// is answered when it stops.
     id: OperationId,
     per_second: u32,
-    until_us: Option<u64>,
+    until: Option<ClusterTime>,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -53,17 +54,17 @@ impl Load {
         clients: Clients,
         commands: &'static dyn CommandSet,
         per_second: u32,
-        duration_us: Option<u64>,
+        duration: Option<ClusterDuration>,
         finished: impl FnOnce(LoadCount) + Send + 'static,
     ) -> Self {
-        let started_us = clients.now_us();
-        let until_us = duration_us.map(|duration_us| started_us + duration_us);
+        let started = clients.now();
+        let until = duration.map(|duration| started + duration);
         let task = tokio::spawn(async move {
             let count = Arc::new(Mutex::new(LoadCount::default()));
             let mut requests = tokio::task::JoinSet::new();
             let mut sent = 0_u64;
-            while until_us.is_none_or(|until_us| due_us(started_us, sent, per_second) < until_us) {
-                clients.clock().cluster_sleep_until(due_us(started_us, sent, per_second)).await;
+            while until.is_none_or(|until| due_at(started, sent, per_second) < until) {
+                clients.clock().cluster_sleep_until(due_at(started, sent, per_second)).await;
                 let number = sent;
                 sent += 1;
                 while requests.try_join_next().is_some() {}
@@ -87,16 +88,16 @@ impl Load {
             let result = *lock(&count);
             finished(result);
         });
-        Self { id, per_second, until_us, task }
+        Self { id, per_second, until, task }
     }
 
     pub(super) fn is_finished(&self) -> bool {
         self.task.is_finished()
     }
 
-    pub(super) fn view(&self, now_us: u64) -> Option<LoadView> {
-        let remaining_us = self.until_us.map(|until_us| until_us.saturating_sub(now_us));
-        (!self.task.is_finished()).then_some(LoadView { per_second: self.per_second, remaining_us })
+    pub(super) fn view(&self, now: ClusterTime) -> Option<LoadView> {
+        let remaining = self.until.map(|until| until.since(now));
+        (!self.task.is_finished()).then_some(LoadView { per_second: self.per_second, remaining })
     }
 }
 
@@ -106,22 +107,27 @@ impl Drop for Load {
     }
 }
 
-fn due_us(started_us: u64, number: u64, per_second: u32) -> u64 {
-    started_us + number * 1_000_000 / u64::from(per_second.max(1))
+fn due_at(started: ClusterTime, number: u64, per_second: u32) -> ClusterTime {
+    started + ClusterDuration::from_secs(number) / u64::from(per_second.max(1))
 }
 
 impl Hub {
-    pub(super) fn start_load(&mut self, id: OperationId, per_second: u32, duration_us: Option<u64>) -> Progress {
+    pub(super) fn start_load(
+        &mut self,
+        id: OperationId,
+        per_second: u32,
+        duration: Option<ClusterDuration>,
+    ) -> Progress {
         let responder = self.events.responder(id);
         let finished = move |count: LoadCount| {
-            if duration_us.is_some() {
+            if duration.is_some() {
                 responder.spawn(std::future::ready(Answer::Done(count.to_string())));
             }
         };
         // A new load generator replaces the running one.
         self.stop_load();
-        self.load = Some(Load::start(id, self.clients.clone(), self.commands(), per_second, duration_us, finished));
-        match duration_us {
+        self.load = Some(Load::start(id, self.clients.clone(), self.commands(), per_second, duration, finished));
+        match duration {
             Some(_) => Progress::Pending,
             None => Progress::Done(format!("a load of {per_second}/s runs until `load stop`")),
         }
@@ -130,7 +136,7 @@ impl Hub {
     /// Stops the load generator early. Returns whether there was one.
     pub(super) fn stop_load(&mut self) -> bool {
         let Some(load) = self.load.take() else { return false };
-        if load.until_us.is_some() && !load.is_finished() {
+        if load.until.is_some() && !load.is_finished() {
             self.answer(load.id, Answer::Done("the load was stopped early".into()));
         }
         true

@@ -66,6 +66,7 @@ use crate::node::driver::HaltReason;
 use crate::raft::Ticks;
 use crate::session::{Channels, Session};
 use crate::util::sync::lock;
+use crate::util::time::RealTime;
 use alarms::AlarmLog;
 use arming::Arming;
 use backups::Backups;
@@ -206,7 +207,7 @@ impl Hub {
                 if config.is_client { None } else { Some(Arc::clone(safety.checker())) },
                 Arc::clone(&rollback),
             ),
-            signals: Signals::new(&config, clock.unix_us()),
+            signals: Signals::new(&config, clock.unix_time()),
             fault_duration: config.fault_duration,
             config,
             launcher,
@@ -369,8 +370,8 @@ impl Hub {
         self.clients.set_nodes(self.nodes.handles(), self.nodes.witnesses());
     }
 
-    fn real_us(&self) -> u64 {
-        self.clock.now().saturating_duration_since(self.started).as_micros() as u64
+    fn real_now(&self) -> RealTime {
+        RealTime::after(self.clock.now().saturating_duration_since(self.started))
     }
 
     /// Returns the command set of the cluster's state machine, or the default if it is unknown.

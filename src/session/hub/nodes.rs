@@ -23,6 +23,7 @@ use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
 use crate::session::launcher::Pods;
 use crate::session::member::{Dial, MemberSnapshot, MemberState, NodeHandle, PolledState};
+use crate::util::time::{ClusterTime, RealTime, whole_micros};
 
 /// The delay before reconnecting to an address that belongs to another cluster.
 const RECHECK_FOREIGN: Duration = Duration::from_secs(15);
@@ -160,10 +161,10 @@ pub(super) struct Nodes {
     /// When each member without a connection was first found unreachable.
     unreached_since: BTreeMap<NodeId, Instant>,
     /// The nodes that acknowledged a crash request, each with its epoch and the session time of the
-    /// crash in microseconds.
-    crashed: BTreeMap<NodeId, (Epoch, u64)>,
-    /// When each node was first seen in its timed crash, in microseconds of session time.
-    waiting_since_us: BTreeMap<NodeId, u64>,
+    /// crash.
+    crashed: BTreeMap<NodeId, (Epoch, RealTime)>,
+    /// When each node was first seen in its timed crash.
+    waiting_since: BTreeMap<NodeId, RealTime>,
     /// The node that reports applied client commands.
     reporter: Option<NodeId>,
     has_changed: bool,
@@ -200,7 +201,7 @@ impl Nodes {
             witnesses: Arc::default(),
             unreached_since: BTreeMap::new(),
             crashed: BTreeMap::new(),
-            waiting_since_us: BTreeMap::new(),
+            waiting_since: BTreeMap::new(),
             reporter: None,
             has_changed: false,
             traffic: Rate::default(),
@@ -553,7 +554,7 @@ impl Nodes {
         self.foreign.iter().map(attribute).chain(endpoints::alarms(&self.open, &self.listed, leader, engine)).collect()
     }
 
-    pub(super) fn take_events(&mut self, now_us: u64) -> Taken {
+    pub(super) fn take_events(&mut self, now: ClusterTime) -> Taken {
         let mut readings = Vec::new();
         let mut events = Vec::new();
         let mut missed = 0_u64;
@@ -570,7 +571,7 @@ impl Nodes {
             // estimate is therefore more accurate, and replaces it at once. Larger samples are
             // blended in slowly to follow drift.
             if let Some(state) = &node.snapshot.state {
-                let sample = now_us.cast_signed().saturating_sub(state.now_us.cast_signed());
+                let sample = now.as_signed_micros().saturating_sub(state.now.as_signed_micros());
                 let epoch = state.report.as_ref().map(|report| report.epoch);
                 let ahead = match node.ahead_us {
                     Some((of, ahead)) if of == epoch && ahead < sample => {
@@ -584,8 +585,8 @@ impl Nodes {
             for event in node.handle.take_events() {
                 match event {
                     NodeEvent::Event(mut event) => {
-                        let at_us = event.at_us.cast_signed().saturating_add(ahead);
-                        event.at_us = at_us.clamp(0, now_us.cast_signed()).cast_unsigned();
+                        let at_us = event.at.as_signed_micros().saturating_add(ahead);
+                        event.at = ClusterTime::from_micros(at_us.max(0).cast_unsigned()).min(now);
                         events.push(event);
                     }
                     NodeEvent::Missed(count) => missed = missed.saturating_add(count),
@@ -608,7 +609,7 @@ impl Nodes {
                     | ClusterEventKind::Finding { .. }
             )
         });
-        events.sort_by_key(|event| event.at_us);
+        events.sort_by_key(|event| event.at);
         Taken { events, missed, readings }
     }
 
@@ -657,8 +658,8 @@ impl Nodes {
     pub(super) fn confirm_crash(&mut self, node: NodeId, now: Instant) {
         let epoch = self.get(node).and_then(|node| node.snapshot.identity.as_ref()).map(|identity| identity.epoch);
         if let Some(epoch) = epoch {
-            let at_us = self.since_us(now);
-            self.crashed.insert(node, (epoch, at_us));
+            let at = self.real_time(now);
+            self.crashed.insert(node, (epoch, at));
         }
     }
 
@@ -686,8 +687,8 @@ impl Nodes {
         views
     }
 
-    fn since_us(&self, moment: Instant) -> u64 {
-        moment.saturating_duration_since(self.started).as_micros() as u64
+    fn real_time(&self, moment: Instant) -> RealTime {
+        RealTime::after(moment.saturating_duration_since(self.started))
     }
 
     fn view_of(&mut self, id: NodeId, now: Instant) -> NodeView {
@@ -718,22 +719,22 @@ impl Nodes {
             ConnectionState::Lost { message: reason, since, .. } => match (&view.run_state, self.crashed.get(&id)) {
                 // The node reported why it halted before it disconnected.
                 (RunState::Halted { .. }, _) if is_present => view.run_state,
-                (_, Some((of, at_us))) if Some(*of) == epoch => RunState::Crashed { at_us: *at_us },
-                _ => RunState::Unreachable { since_us: self.since_us(since), reason },
+                (_, Some((of, at))) if Some(*of) == epoch => RunState::Crashed { at: *at },
+                _ => RunState::Unreachable { since: self.real_time(since), reason },
             },
         };
         let is_waiting = waiting.is_some();
         if let Some(RunState::Crashed { .. }) = waiting {
-            let now_us = self.since_us(now);
-            view.run_state = RunState::Crashed { at_us: *self.waiting_since_us.entry(id).or_insert(now_us) };
+            let now = self.real_time(now);
+            view.run_state = RunState::Crashed { at: *self.waiting_since.entry(id).or_insert(now) };
         } else {
-            self.waiting_since_us.remove(&id);
+            self.waiting_since.remove(&id);
             view.run_state = waiting.unwrap_or(view.run_state);
         }
-        let age = |at: Instant| now.saturating_duration_since(at).as_micros() as u64;
+        let age = |at: Instant| whole_micros(now.saturating_duration_since(at));
         if let Some(state) = state {
             view.environment = state.environment.clone();
-            view.reported_us = state.now_us;
+            view.reported_at = state.now;
             view.sent.clone_from(&state.sent);
             view.tail = Arc::clone(&state.tail);
             view.data.clone_from(&state.data);
@@ -741,8 +742,8 @@ impl Nodes {
         view.connection = snapshot.is_remote.then(|| ConnectionInfo {
             peer_address: self.peer_address(view.id).unwrap_or_default().to_owned(),
             address,
-            age_us: snapshot.last_seen_at.map(age),
-            round_trip_us: snapshot.round_trip_us,
+            age: snapshot.last_seen_at.map(age),
+            round_trip: snapshot.round_trip,
             version: identity.map(|identity| identity.version.clone()).unwrap_or_default(),
             chaos: identity.map(|identity| identity.chaos),
             is_waiting,
@@ -765,15 +766,15 @@ impl Nodes {
         let run_state = match (tried.map(|node| &node.snapshot.connection), &address) {
             _ if let Some(reason) = foreign => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
-                RunState::Unreachable { since_us: self.since_us(since), reason }
+                RunState::Unreachable { since: self.real_time(since), reason }
             }
             (Some(ConnectionState::Lost { message: reason, since, .. }), _) => {
-                RunState::Unreachable { since_us: self.since_us(*since), reason: reason.clone() }
+                RunState::Unreachable { since: self.real_time(*since), reason: reason.clone() }
             }
             _ if let Some(other) = other => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 RunState::Unreachable {
-                    since_us: self.since_us(since),
+                    since: self.real_time(since),
                     reason: format!("{other} responds at its address"),
                 }
             }
@@ -786,7 +787,7 @@ impl Nodes {
                     None if self.labels.contains_key(&id) => self.describe_missing_endpoint(),
                     None => "its address is unknown: add it to --endpoints".to_owned(),
                 };
-                RunState::Unreachable { since_us: self.since_us(since), reason }
+                RunState::Unreachable { since: self.real_time(since), reason }
             }
         };
         let reach = ConnectionInfo {
@@ -826,7 +827,7 @@ impl Nodes {
         // `bytes` covers only open connections, so it can decrease when one closes.
         self.traffic.add(bytes.saturating_sub(self.traffic_before));
         self.traffic_before = bytes;
-        let real_us = self.since_us(now);
-        Some(self.traffic.per_second(real_us) as u64)
+        let real_now = self.real_time(now);
+        Some(self.traffic.per_second(real_now.as_micros()) as u64)
     }
 }

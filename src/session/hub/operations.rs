@@ -116,12 +116,9 @@ impl Hub {
             Operation::Crash(target) => {
                 return mutant!("skip_crash", self.crash(id, target), Ok(Progress::Done("nothing was done".into())));
             }
-            Operation::CrashFor { target, duration_us } => {
+            Operation::CrashFor { target, duration } => {
                 // A drill measures from the moment of the crash, so it cannot wait for a new connection.
-                let crash = TimedCrash {
-                    duration: Duration::from_micros(duration_us),
-                    awaits_reconnection: fault_ttl.is_none(),
-                };
+                let crash = TimedCrash { duration, awaits_reconnection: fault_ttl.is_none() };
                 return self.crash_for(id, target, crash);
             }
             Operation::Restart(target) => return self.restart(id, target),
@@ -132,7 +129,7 @@ impl Hub {
             Operation::Link { links, rule } => return self.set_link(id, links, rule),
             Operation::Heal => self.heal(id),
             Operation::HealLinks(links) => return self.heal_links(id, links),
-            Operation::SlowDisk { node, delay_us } => return self.slow_disk(id, node, delay_us),
+            Operation::SlowDisk { node, delay } => return self.slow_disk(id, node, delay),
             Operation::FillDisk(target) => return self.fill_disk(id, target),
             Operation::FailDisk(target) => return self.fail_disk(id, target, fault_ttl),
             Operation::SkewClock { node, rate } => return self.skew_clock(id, node, rate),
@@ -141,17 +138,16 @@ impl Hub {
             Operation::Simulation(SimulationOperation::Campaign(node)) => return self.campaign(id, node),
             Operation::Transfer(to) => return self.transfer(id, to),
             Operation::Members(operation) => return self.change_members(id, &operation),
-            Operation::Load { per_second, duration_us } => return Ok(self.start_load(id, per_second, duration_us)),
+            Operation::Load { per_second, duration } => return Ok(self.start_load(id, per_second, duration)),
             Operation::LoadStop => {
                 let ran = self.stop_load();
                 return Ok(Progress::Done(if ran { "the load has stopped" } else { "no load was running" }.into()));
             }
-            Operation::Wait { condition, timeout_us } => {
+            Operation::Wait { condition, timeout } => {
                 self.publish();
                 if let Some(refused) = conditions::impossible(condition, &self.publisher.latest()) {
                     return Err(refused);
                 }
-                let timeout = Duration::from_micros(timeout_us);
                 self.pending.add_wait(Wait { id, condition, started: self.clock.now(), timeout });
             }
             Operation::Status => self.pending.add_status(id, self.clock.now(), None),
@@ -160,7 +156,7 @@ impl Hub {
             Operation::Resume => return Ok(self.set_stopped(false)),
             Operation::Pace(pace) => return self.set_pace(pace),
             Operation::Rules(rules) => return self.set_rules(rules),
-            Operation::Arm { access, duration_us, reason } => return self.arm(id, access, duration_us, reason),
+            Operation::Arm { access, duration, reason } => return self.arm(id, access, duration, reason),
             Operation::Disarm => return Ok(self.disarm(id)),
             Operation::Simulation(SimulationOperation::Step) => self.begin_step(id),
             // A simulation handles its own operations before they reach the hub. So this cluster is

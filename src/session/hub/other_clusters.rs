@@ -119,7 +119,7 @@ fn polling(node: &Node) -> Option<&Polling> {
 
 /// Whether enough has been read at an address to tell its server from another with the same ID.
 pub(super) fn is_comparable(node: &Node) -> bool {
-    polling(node).is_none_or(|polling| polling.is_warm || polling.uptime_us.is_some())
+    polling(node).is_none_or(|polling| polling.is_warm || polling.uptime.is_some())
 }
 
 /// Whether two addresses with one member ID lead to different servers, as after a backup was
@@ -141,9 +141,9 @@ fn are_twins(one: &Node, other: &Node) -> bool {
     {
         return true;
     }
-    let shorter_uptime_us = first.uptime_us.min(second.uptime_us);
-    let older_reading_us = first.counters_age_us.max(second.counters_age_us);
-    first.started_unix_ms != second.started_unix_ms && shorter_uptime_us > older_reading_us
+    let shorter_uptime = first.uptime.min(second.uptime);
+    let older_reading = first.counters_age.max(second.counters_age);
+    first.started_unix_ms != second.started_unix_ms && shorter_uptime > older_reading
 }
 
 /// Returns an alarm if the node belongs to a different cluster.

@@ -15,14 +15,15 @@ use crate::model::{
     narrate,
 };
 use crate::raft::{Epoch, Index, NodeId, format_node_ids};
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::{duration, exact_duration};
 
 /// How long a status request waits for a report from a running node.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// The most cluster time that a `step` operation lets pass, in microseconds. It exceeds a typical
+/// The most cluster time that a `step` operation lets pass. It exceeds a typical
 /// election timeout.
-const STEP_US_MAX: u64 = 400_000;
+const STEP_MAX: ClusterDuration = ClusterDuration::from_millis(400);
 
 /// The operations that are waiting for reports from the nodes.
 #[derive(Default)]
@@ -46,7 +47,7 @@ struct StatusRequest {
 /// A `step` operation in progress.
 struct Step {
     id: OperationId,
-    began_us: u64,
+    began: ClusterTime,
 }
 
 /// A crash, restart or leadership transfer that has not completed yet.
@@ -232,10 +233,7 @@ impl Hub {
                         None => !crash.awaits_reconnection,
                     };
                     if pending.nodes.iter().zip(epochs).all(has_crashed) {
-                        Answer::Done(format!(
-                            "{names} crashed, for {}",
-                            exact_duration(crash.duration.as_micros() as u64)
-                        ))
+                        Answer::Done(format!("{names} crashed, for {}", exact_duration(crash.duration)))
                     } else if now >= until {
                         Answer::TimedOut {
                             message: format!("{names} accepted the crash, but has not confirmed it: see its log"),
@@ -311,7 +309,7 @@ impl Hub {
     /// Resumes the clock until the next event. The nodes keep running until the hub notices that
     /// event, which takes about 10 ms of real time.
     pub(super) fn begin_step(&mut self, id: OperationId) {
-        self.pending.steps.push(Step { id, began_us: self.clock.cluster_now().0 });
+        self.pending.steps.push(Step { id, began: self.clock.cluster_now().0 });
         self.stop_clock(false);
     }
 
@@ -321,9 +319,9 @@ impl Hub {
         !self.pending.steps.is_empty() && events.iter().any(|event| narrate::describe_event(event).is_some())
     }
 
-    /// Returns whether any node has sent a message after `since_us` on the console's clock.
-    fn has_sent_since(&self, since_us: u64) -> bool {
-        let is_new = |sent: &[SentMessage]| sent.iter().any(|message| message.sent_us > since_us);
+    /// Returns whether any node has sent a message after `since` on the console's clock.
+    fn has_sent_since(&self, since: ClusterTime) -> bool {
+        let is_new = |sent: &[SentMessage]| sent.iter().any(|message| message.sent_at > since);
         let view = self.publisher.latest();
         if view.session.hosting == Hosting::InProcess {
             // These nodes share the console's clock, and their states are newer than the view.
@@ -333,20 +331,20 @@ impl Hub {
     }
 
     /// Answers the pending `step` operations and stops the clock again. This happens once an event
-    /// has occurred, a message was sent, or `STEP_US_MAX` has passed.
+    /// has occurred, a message was sent, or `STEP_MAX` has passed.
     pub(super) fn resolve_steps(&mut self, has_progress: bool) {
         let Some(first) = self.pending.steps.first() else { return };
-        let (now_us, is_stopped) = self.clock.cluster_now();
-        let passed_us = now_us.saturating_sub(first.began_us);
-        let has_progress = has_progress || self.has_sent_since(first.began_us);
-        if !has_progress && !is_stopped && passed_us < STEP_US_MAX {
+        let (now, is_stopped) = self.clock.cluster_now();
+        let passed = now.since(first.began);
+        let has_progress = has_progress || self.has_sent_since(first.began);
+        if !has_progress && !is_stopped && passed < STEP_MAX {
             return;
         }
         self.stop_clock(true);
         self.publish();
         let suffix = if has_progress { "" } else { " in which nothing happened" };
         for Step { id, .. } in std::mem::take(&mut self.pending.steps) {
-            self.answer(id, Answer::Done(format!("stopped after {}{suffix}", duration(passed_us / 1_000 * 1_000))));
+            self.answer(id, Answer::Done(format!("stopped after {}{suffix}", duration(passed / 1_000 * 1_000))));
         }
     }
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::model::{NodeView, SentMessage};
 use crate::raft::NodeId;
+use crate::util::time::ClusterTime;
 
 /// A message as its sender reported it, and as the console shows it.
 #[derive(Clone, Copy, Debug)]
@@ -21,8 +22,8 @@ struct Dated {
 pub(super) struct RemoteMessages(BTreeMap<NodeId, Vec<Dated>>);
 
 impl RemoteMessages {
-    /// Converts the times of the messages in `nodes`, given that the console's clock shows `now_us`.
-    pub(super) fn convert(&mut self, nodes: &mut [NodeView], now_us: u64) {
+    /// Converts the times of the messages in `nodes`, given that the console's clock shows `now`.
+    pub(super) fn convert(&mut self, nodes: &mut [NodeView], now: ClusterTime) {
         let mut before = std::mem::take(&mut self.0);
         for node in nodes {
             if node.connection.is_none() || node.sent.is_empty() {
@@ -34,7 +35,7 @@ impl RemoteMessages {
                 let reported = *message;
                 *message = match known.iter().find(|known| known.reported == reported) {
                     Some(known) => known.shown,
-                    None => on_console_clock(reported, node.reported_us, now_us),
+                    None => on_console_clock(reported, node.reported_at, now),
                 };
                 dated.push(Dated { reported, shown: *message });
             }
@@ -43,11 +44,11 @@ impl RemoteMessages {
     }
 }
 
-fn on_console_clock(message: SentMessage, node_now_us: u64, now_us: u64) -> SentMessage {
-    let age_us = node_now_us.saturating_sub(message.sent_us);
-    let sent_us = now_us.saturating_sub(age_us);
-    let due_us = message.due_us.map(|due_us| sent_us.saturating_add(due_us.saturating_sub(message.sent_us)));
-    SentMessage { sent_us, due_us, ..message }
+fn on_console_clock(message: SentMessage, node_now: ClusterTime, now: ClusterTime) -> SentMessage {
+    let age = node_now.since(message.sent_at);
+    let sent_at = now.saturating_sub(age);
+    let due_at = message.due_at.map(|due_at| sent_at + due_at.since(message.sent_at));
+    SentMessage { sent_at, due_at, ..message }
 }
 
 #[cfg(test)]
@@ -58,7 +59,9 @@ mod tests {
 
     fn heartbeat(sent_us: u64) -> SentMessage {
         let kind = MessageKind::Heartbeat;
-        SentMessage { to: NodeId(2), kind, is_success: None, index: None, sent_us, due_us: Some(sent_us + 20) }
+        let sent_at = ClusterTime::from_micros(sent_us);
+        let due_at = Some(ClusterTime::from_micros(sent_us + 20));
+        SentMessage { to: NodeId(2), kind, is_success: None, index: None, sent_at, due_at }
     }
 
     #[test]
@@ -68,8 +71,8 @@ mod tests {
             let mut convert = |sent_us: u64, reported_us: u64, now_us: u64| {
                 let mut nodes = views::attached().nodes;
                 nodes[0].sent = vec![heartbeat(node_start_us + sent_us)];
-                nodes[0].reported_us = node_start_us + reported_us;
-                messages.convert(&mut nodes, now_us);
+                nodes[0].reported_at = ClusterTime::from_micros(node_start_us + reported_us);
+                messages.convert(&mut nodes, ClusterTime::from_micros(now_us));
                 nodes[0].sent[0]
             };
             assert_eq!(convert(100, 105, 5_000), heartbeat(4_995));

@@ -5,19 +5,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use super::Hub;
 use super::nodes::Nodes;
 use super::rollback::Rollback;
 use crate::check::live::{Invocation, LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport};
 use crate::model::{
-    Alarm, AlarmKind, Answer, ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, STALE_US, SafetyRule,
+    Alarm, AlarmKind, Answer, ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, STALE_AGE, SafetyRule,
     SafetyVerdict, SafetyView,
 };
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition, NodeId};
 use crate::session::member::{MemberIdentity, MemberState};
 use crate::util::sync::lock;
+use crate::util::time::ClusterTime;
 use crate::util::units::seconds;
 
 /// The session's safety checker, shared with its clients.
@@ -63,9 +65,9 @@ impl SafetyMonitor {
 
     /// Passes each node's latest report to the checker, including the final reports of stopped
     /// nodes.
-    pub(super) fn record_reports(&self, nodes: &Nodes, now_us: u64) {
+    pub(super) fn record_reports(&self, nodes: &Nodes, now: ClusterTime) {
         let mut checker = lock(&self.checker);
-        checker.set_now(now_us);
+        checker.set_now(now.as_micros());
         checker.retain_positions(|node| nodes.direct(node).is_some());
         for node in nodes.all().iter().filter(|node| node.is_direct()) {
             if let Some(state) = &node.snapshot.state
@@ -109,7 +111,7 @@ fn safety_report(state: &MemberState) -> Option<SafetyReport<'_>> {
         status: &own.status,
         log_hashes: &own.facts.hashes,
         acknowledged: own.facts.acknowledged,
-        at_us: state.now_us,
+        at_us: state.now.as_micros(),
     })
 }
 
@@ -142,15 +144,16 @@ pub(super) fn record_result(checker: &SharedChecker, invoked: Invocation, answer
 /// Returns the verdicts of the safety rules, noting any nodes whose reports are missing.
 fn safety_view(checker: &SharedChecker, view: &ClusterView) -> SafetyView {
     let missing_reports: Vec<_> =
-        view.nodes.iter().filter_map(|node| Some((node.id, report_gap_us(view, node)?))).collect();
+        view.nodes.iter().filter_map(|node| Some((node.id, report_gap(view, node)?))).collect();
     let missing = match missing_reports.as_slice() {
         [] => None,
         [first @ .., (last, _)] => {
-            let names = |nodes: &[(NodeId, u64)]| nodes.iter().map(|(node, _)| node.to_string()).collect::<Vec<_>>();
+            let names =
+                |nodes: &[(NodeId, Duration)]| nodes.iter().map(|(node, _)| node.to_string()).collect::<Vec<_>>();
             let first = names(first).join(", ");
             let node_list = if first.is_empty() { last.to_string() } else { format!("{first} and {last}") };
-            let longest = missing_reports.iter().map(|(_, us)| *us).max().filter(|us| *us >= 1_000_000);
-            let since = longest.map_or_else(String::new, |us| format!(" for {}", seconds(us)));
+            let longest = missing_reports.iter().map(|(_, gap)| *gap).max().filter(|gap| gap.as_secs() >= 1);
+            let since = longest.map_or_else(String::new, |gap| format!(" for {}", seconds(gap)));
             Some(format!("no reports from {node_list}{since}"))
         }
     };
@@ -158,9 +161,9 @@ fn safety_view(checker: &SharedChecker, view: &ClusterView) -> SafetyView {
     lock(checker).view(ReportCoverage { missing, covered: members - missing_reports.len(), members })
 }
 
-/// Returns how long a node has gone without reporting, in microseconds. Returns `None` if no report
+/// Returns how long a node has gone without reporting. Returns `None` if no report
 /// is overdue, or if the node is known not to be running.
-fn report_gap_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
+fn report_gap(view: &ClusterView, node: &NodeView) -> Option<Duration> {
     let reach = node.connection.as_ref()?;
     if view.stopped
         || matches!(
@@ -170,7 +173,7 @@ fn report_gap_us(view: &ClusterView, node: &NodeView) -> Option<u64> {
     {
         return None;
     }
-    reach.age_us.map_or(Some(view.real_us), |age_us| (age_us >= STALE_US).then_some(age_us))
+    reach.age.map_or(Some(view.real_now.since_start()), |age| (age >= STALE_AGE).then_some(age))
 }
 
 impl Hub {
@@ -178,7 +181,7 @@ impl Hub {
     pub(super) fn add_safety(&mut self, view: &mut ClusterView) {
         view.safety = safety_view(&self.safety.checker, view);
         for line in view.safety.violations() {
-            let SafetyVerdict::Violated { evidence, node, at_us } = &line.verdict else { continue };
+            let SafetyVerdict::Violated { evidence, node, at } = &line.verdict else { continue };
             let fallback = || view.leader().or_else(|| view.nodes.first()).map(|node| node.id);
             let Some(node) = node.or_else(fallback) else { continue };
             if self.safety.announced.insert(line.rule) {
@@ -189,7 +192,7 @@ impl Hub {
             // Add the alarm directly to the view. A violation is never cleared, so the alarm log
             // need not track it.
             view.alarms.push(Alarm {
-                since_us: *at_us,
+                since: *at,
                 ..Alarm::of_kind(node, AlarmKind::Violation { evidence: evidence.clone() }, text)
             });
         }

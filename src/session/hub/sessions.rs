@@ -18,14 +18,14 @@ use crate::model::request::ControlRequest;
 use crate::raft::Index;
 use crate::util::queue_map::QueueMap;
 use crate::util::sync::lock;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
-/// A client session is replaced after being idle for this many microseconds of cluster time. This
+/// A client session is replaced after being idle for this long. This
 /// is half of the nodes' expiry time, to allow for slow commands and clock drift.
-const IDLE_US: u64 = SessionLimits::DEFAULT.idle.as_micros() as u64 / 2;
+const IDLE_MAX: ClusterDuration = ClusterDuration::from_micros(SessionLimits::DEFAULT.idle.as_micros() as u64 / 2);
 
-/// How long client sessions stay disabled after the cluster reports that it does not support them,
-/// in microseconds of cluster time.
-const DISABLED_US: u64 = 10_000_000;
+/// How long client sessions stay disabled after the cluster reports that it does not support them.
+const DISABLED_TIME: ClusterDuration = ClusterDuration::from_secs(10);
 
 /// Holds the current client session, if one is open.
 #[derive(Default)]
@@ -39,7 +39,7 @@ pub(super) struct ClientSessions {
 struct Current {
     session: Option<Arc<ClientSession>>,
     /// No attempt is made to open a client session before this time.
-    disabled_until_us: u64,
+    disabled_until: ClusterTime,
 }
 
 struct ClientSession {
@@ -52,7 +52,7 @@ struct Numbers {
     last: u64,
     /// The unanswered commands. One that waits to become the oldest has a sender.
     waiting: QueueMap<u64, Option<oneshot::Sender<()>>>,
-    used_us: u64,
+    used_at: ClusterTime,
 }
 
 impl Numbers {
@@ -80,18 +80,18 @@ pub(super) struct Sequence {
 
 impl ClientSessions {
     /// Assigns a sequence number to a command that is about to be sent.
-    pub(super) fn assign(&self, now_us: u64) -> Assignment {
+    pub(super) fn assign(&self, now: ClusterTime) -> Assignment {
         let current = lock(&self.current);
         let Some(session) = &current.session else {
-            return if now_us < current.disabled_until_us { Assignment::Disabled } else { Assignment::NotOpen };
+            return if now < current.disabled_until { Assignment::Disabled } else { Assignment::NotOpen };
         };
         let mut numbers = lock(&session.numbers);
         let unanswered = numbers.unanswered();
         let is_full = numbers.last + 1 - unanswered >= SessionLimits::DEFAULT.in_flight as u64;
-        if is_full || now_us.saturating_sub(numbers.used_us) > IDLE_US {
+        if is_full || now.since(numbers.used_at) > IDLE_MAX {
             return Assignment::NotOpen;
         }
-        numbers.used_us = now_us;
+        numbers.used_at = now;
         numbers.last += 1;
         let number = numbers.last;
         numbers.waiting.insert(number, None);
@@ -100,19 +100,19 @@ impl ClientSessions {
     }
 
     /// Switches to the client session that was opened by the log entry at index `id`.
-    pub(super) fn opened(&self, id: Index, now_us: u64) {
-        let numbers = Mutex::new(Numbers { used_us: now_us, ..Numbers::default() });
+    pub(super) fn opened(&self, id: Index, now: ClusterTime) {
+        let numbers = Mutex::new(Numbers { used_at: now, ..Numbers::default() });
         lock(&self.current).session = Some(Arc::new(ClientSession { id, numbers }));
     }
 
     /// Disables client sessions temporarily.
-    pub(super) fn disable(&self, now_us: u64) {
-        lock(&self.current).disabled_until_us = now_us + DISABLED_US;
+    pub(super) fn disable(&self, now: ClusterTime) {
+        lock(&self.current).disabled_until = now + DISABLED_TIME;
     }
 
     /// Re-enables client sessions.
     pub(super) fn enable(&self) {
-        lock(&self.current).disabled_until_us = 0;
+        lock(&self.current).disabled_until = ClusterTime::ZERO;
     }
 
     /// Discards the expired session of a command, so that later commands open a new one.

@@ -12,6 +12,7 @@ use crate::model::signal::{Reading, SignalTable};
 use crate::model::{Alarm, Cause, ClusterView};
 use crate::raft::NodeId;
 use crate::session::past_file::PastFile;
+use crate::util::time::UnixTime;
 
 const EVALUATION_INTERVAL_MS: u64 = 150;
 const SAVE_INTERVAL_MS: u64 = 10_000;
@@ -36,15 +37,15 @@ pub(super) struct Signals {
 }
 
 impl Signals {
-    pub(super) fn new(config: &HubConfig, unix_us: u64) -> Self {
+    pub(super) fn new(config: &HubConfig, unix_time: UnixTime) -> Self {
         Self {
             table: config.signals,
             file: config.past_file.clone().filter(|_| config.reads_journals),
             past: config.past_file.as_ref().map(PastFile::load).unwrap_or_default(),
-            began_ms: unix_us / 1_000,
+            began_ms: unix_time.as_millis(),
             unrecorded: Vec::new(),
             evaluated_ms: 0,
-            saved_ms: unix_us / 1_000,
+            saved_ms: unix_time.as_millis(),
             saving: None,
             alarms: Vec::new(),
             coverage: None,
@@ -82,7 +83,7 @@ impl Signals {
             return false;
         }
         // The session's own clock keeps the readings in order if the system clock is set.
-        let now_ms = self.began_ms + view.real_us / 1_000;
+        let now_ms = self.began_ms + view.real_now.as_millis();
         self.past.look(view, now_ms);
         for (id, reading) in self.unrecorded.drain(..) {
             if let Some(node) = view.node(id) {

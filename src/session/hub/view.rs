@@ -91,7 +91,7 @@ impl Hub {
     /// Adds the history and the findings to a new view, and reports what has changed.
     fn analyze(&mut self, view: &mut ClusterView) {
         if let Some(outage) = self.publisher.history.record_view(view) {
-            self.emit_at(outage.ended_us.unwrap_or(view.now_us), ClusterEventKind::Outage(outage.outage(view.now_us)));
+            self.emit_at(outage.ended.unwrap_or(view.now), ClusterEventKind::Outage(outage.outage(view.now)));
         }
         if let Some(past) = self.publisher.score.record_view(view) {
             self.emit_forecast(&past);
@@ -125,18 +125,18 @@ impl Hub {
         if !self.capabilities.owns_cluster {
             states.extend(self.nodes.halting_states(self.clock.now()));
         }
-        let (now_us, stopped) = self.clock.cluster_now();
-        let (mut faults, messages) = self.reported_faults.merge(self.config.session, &states, now_us);
+        let (now, stopped) = self.clock.cluster_now();
+        let (mut faults, messages) = self.reported_faults.merge(self.config.session, &states, now);
         if self.capabilities.owns_cluster {
             // In a cluster that the console started, all faults belong to this session and never
             // expire.
             for fault in &mut faults {
-                fault.remaining_us = None;
+                fault.remaining = None;
                 fault.injected_by = None;
             }
         }
         for text in messages {
-            self.emit_at(now_us, ClusterEventKind::Faults { message: text });
+            self.emit_at(now, ClusterEventKind::Faults { message: text });
         }
         let links = self.links(&states);
         let lockout = self.nodes.lockout(self.clock.now());
@@ -152,9 +152,9 @@ impl Hub {
             version: self.publisher.version,
             name,
             engine: Arc::clone(&self.config.engine),
-            now_us,
-            real_us: self.real_us(),
-            unix_us: self.clock.unix_us(),
+            now,
+            real_now: self.real_now(),
+            unix_time: self.clock.unix_time(),
             pace: origin.pace,
             stopped,
             seed: origin.seed,
@@ -162,8 +162,8 @@ impl Hub {
             members,
             faults,
             links,
-            load: self.load.as_ref().and_then(|load| load.view(now_us)),
-            clients: self.clients.view(now_us),
+            load: self.load.as_ref().and_then(|load| load.view(now)),
+            clients: self.clients.view(now),
             data_dir: origin.data_dir,
             dropped_details: dropped,
             alarms: Vec::new(),
@@ -189,7 +189,7 @@ impl Hub {
             self.nodes.all().iter().for_each(|node| node.handle.watch_closely());
         }
         view.coverage = self.signals.coverage();
-        view.alarms = self.collect_alarms(&states, view.members.voters(), now_us);
+        view.alarms = self.collect_alarms(&states, view.members.voters(), now);
         mark_halted(&mut view.nodes, &view.alarms);
         self.add_safety(&mut view);
         divergence::update_safety(&mut view, &states);

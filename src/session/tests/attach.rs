@@ -17,6 +17,7 @@ use crate::session::Session;
 use crate::support::scripted::{ConsoleConnection, ScriptedNode, sample_state, welcome};
 use crate::support::wait::with_timeout;
 use crate::transport::net::Tcp;
+use crate::util::time::ClusterTime;
 
 /// A scripted node that records the messages it receives.
 struct Node {
@@ -85,7 +86,11 @@ async fn answer(
             let previous_index = Index(previous_index);
             let kind = ClusterEventKind::Applied { node, index, previous_index, command: "SET a 1".into() };
             if commands
-                && connection.writer.send(&FromNode::Event(ClusterEvent { number: 1, at_us: 1, kind })).await.is_err()
+                && connection
+                    .writer
+                    .send(&FromNode::Event(ClusterEvent { number: 1, at: ClusterTime::from_micros(1), kind }))
+                    .await
+                    .is_err()
             {
                 return;
             }

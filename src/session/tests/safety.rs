@@ -7,6 +7,7 @@ use crate::engine::native::Spec;
 use crate::model::{ClusterView, Request, SafetyVerdict, grammar};
 use crate::raft::NodeId;
 use crate::support::session::TestSession;
+use crate::util::time::ClusterDuration;
 
 /// A fault scenario to run against the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,7 +131,7 @@ const BUGS: [(&str, Scenario); 5] = [
 
 /// Each bug must be detected within one minute of cluster time.
 #[cfg(feature = "mutants")]
-const DETECTION_TIMEOUT_US: u64 = 60_000_000;
+const DETECTION_TIMEOUT: ClusterDuration = ClusterDuration::from_secs(60);
 
 /// The environment variable that sets the number of runs per mutant.
 #[cfg(feature = "mutants")]
@@ -182,10 +183,15 @@ mod helpers {
         loop {
             let view = cluster.view();
             if let Some(line) = view.safety.violations().next() {
-                println!("{name} after {:.1} s: {}: {}", view.now_us as f64 / 1e6, line.rule.name(), line.verdict);
+                println!(
+                    "{name} after {:.1} s: {}: {}",
+                    view.now.since_start().as_secs_f64(),
+                    line.rule.name(),
+                    line.verdict
+                );
                 break;
             }
-            assert!(view.now_us < DETECTION_TIMEOUT_US, "{name} is not seen: {:#?}", view.safety);
+            assert!(view.now.since_start() < DETECTION_TIMEOUT, "{name} is not seen: {:#?}", view.safety);
             run_scenario(&mut cluster, scenario, number).await;
             number += 1;
         }

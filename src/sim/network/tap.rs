@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::model::sent::{SENT_RETENTION_US, SentMessage};
+use crate::model::sent::{SENT_RETENTION, SentMessage};
 use crate::raft::{Envelope, MessageKind, NodeId};
 use crate::transport::faults::{DropReason, MessagePattern};
+use crate::util::time::ClusterTime;
 
 /// The sender, receiver and kind of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +56,7 @@ pub(in crate::sim) struct Tap {
 
 impl Tap {
     pub(super) fn record_sent(&mut self, envelope: &Envelope, now_us: u64, due_us: Option<u64>) {
-        let sent = SentMessage::new(envelope, now_us, due_us);
+        let sent = SentMessage::new(envelope, ClusterTime::from_micros(now_us), due_us.map(ClusterTime::from_micros));
         self.sent.insert((envelope.from, sent.to, sent.kind), sent);
     }
 
@@ -93,7 +94,11 @@ impl Tap {
     pub(in crate::sim) fn sent(&self, node: NodeId, now_us: u64) -> Vec<SentMessage> {
         let of_node = self.sent.iter().filter(|((from, ..), _)| *from == node).map(|(_, message)| *message);
         // A delayed message is remembered until it has arrived.
-        of_node.filter(|message| message.due_us.unwrap_or(message.sent_us) + SENT_RETENTION_US >= now_us).collect()
+        of_node
+            .filter(|message| {
+                message.due_at.unwrap_or(message.sent_at) + SENT_RETENTION >= ClusterTime::from_micros(now_us)
+            })
+            .collect()
     }
 
     pub(in crate::sim) fn received(&self, from: NodeId, to: NodeId) -> Received {

@@ -17,6 +17,7 @@ use crate::raft::NodeId;
 use crate::raft::rng::Rng;
 use crate::sim::{Intervention, InterventionStage, ReportedCluster, World};
 use crate::util::sweep::sweep;
+use crate::util::time::ClusterDuration;
 
 /// The number of forecasts in a full test run, unless `FORECASTS` is set.
 const FORECASTS: usize = 100;
@@ -58,7 +59,7 @@ fn draw(rng: &mut Rng, view: &ClusterView) -> Option<Operation> {
         9 | 10 => Operation::Link { links, rule: LinkRule::Cut { kind: None } },
         11 => Operation::Link { links, rule: LinkRule::Delay { delay_us: ms, jitter_us: ms / 4 } },
         12 => Operation::Link { links, rule: LinkRule::Loss { per_million: 10_000 << rng.below(8) } },
-        13 => Operation::SlowDisk { node: target, delay_us: ms },
+        13 => Operation::SlowDisk { node: target, delay: ClusterDuration::from_micros(ms) },
         14 => Operation::FailDisk(target),
         15 => {
             Operation::Restart(Target::Node(pick(rng, &nodes_in(|state| matches!(state, RunState::Crashed { .. })))?))
@@ -89,7 +90,9 @@ fn intervention(operation: &Operation, view: &ClusterView, cluster: &ReportedClu
         Operation::Restart(Target::Node(node)) => Some(Intervention::Restart(*node)),
         Operation::Unpause(Target::Node(node)) => Some(Intervention::Unpause(*node)),
         Operation::FailDisk(Target::Node(node)) => Some(Intervention::FailDisk(*node)),
-        Operation::SlowDisk { node: Target::Node(node), delay_us } => Some(Intervention::SlowDisk(*node, *delay_us)),
+        Operation::SlowDisk { node: Target::Node(node), delay } => {
+            Some(Intervention::SlowDisk(*node, delay.as_micros()))
+        }
         Operation::Isolate(Target::Node(node)) => with(vec![(Links::Of(*node), cut)], &|_| true),
         Operation::Link { links, rule } => with(vec![(*links, *rule)], &|_| true),
         Operation::Partition(groups) => {
@@ -154,15 +157,17 @@ impl Tally {
                         describe_forecast(&view, &predicted)
                     );
                     // Writes in flight may still commit, so observe until they have completed.
-                    let written = |node: &NodeView| node.native.as_ref()?.metrics.commit_latency.p99_us;
-                    let writes_us = 4 * view.nodes.iter().filter_map(written).max().unwrap_or(0);
-                    let watch_us = writes_us
+                    let written = |node: &NodeView| node.native.as_ref()?.metrics.commit_latency.p99;
+                    let writes = 4 * view.nodes.iter().filter_map(written).max().unwrap_or_default();
+                    let watch = writes
                         + match predicted.writes {
-                            ExpectedWrites::Wait { max_us, .. } => 2 * max_us,
-                            ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => 1_000_000,
+                            ExpectedWrites::Wait { max, .. } => 2 * max,
+                            ExpectedWrites::Continue | ExpectedWrites::Stop | ExpectedWrites::Unsure => {
+                                ClusterDuration::from_secs(1)
+                            }
                         };
                     open = Some((predicted, description));
-                    Some((intervention, watch_us))
+                    Some((intervention, watch.as_micros()))
                 }
                 InterventionStage::Finished(result) => {
                     let (predicted, description) = open.take()?;
@@ -170,8 +175,11 @@ impl Tally {
                         return None;
                     }
                     let description = format!("{description}\n  then {}", stable_summary(&view));
-                    let seen =
-                        ObservedOutcome { leader: result.leader, commits: result.commits, waited_us: result.waited_us };
+                    let seen = ObservedOutcome {
+                        leader: result.leader,
+                        commits: result.commits,
+                        waited: ClusterDuration::from_micros(result.waited_us),
+                    };
                     self.record(&predicted, &description, seen);
                     None
                 }
@@ -193,11 +201,11 @@ impl Tally {
                 self.right += 1;
                 self.waits += usize::from(in_time.is_some());
                 self.in_time += usize::from(in_time == Some(true));
-                if let ExpectedWrites::Wait { min_us, max_us } = predicted.writes {
-                    self.widths.push((max_us - min_us) / 1000);
+                if let ExpectedWrites::Wait { min, max } = predicted.writes {
+                    self.widths.push(max.saturating_sub(min).as_millis());
                 }
                 if in_time == Some(false) {
-                    self.late.push(format!("{description}\n  waited {} ms", seen.waited_us / 1000));
+                    self.late.push(format!("{description}\n  waited {} ms", seen.waited.as_millis()));
                 }
             }
             ForecastEvaluation::Inconclusive(_) => self.unsure += 1,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::model::{ActiveFault, ClusterView, LinkState, LogFacts, NativeReport, NodeView, RunState, SessionMode};
 use crate::raft::{Configuration, NodeId};
 use crate::sim::{Limits, ProcessStatus, Profile, ReportedCluster, RunPlan};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 /// A stand-in for a console session, which keeps the latest report of each node.
 #[derive(Default)]
@@ -32,20 +33,25 @@ impl Session {
             let run_state = match node.running {
                 ProcessStatus::Up => RunState::Running,
                 ProcessStatus::Paused => RunState::Paused,
-                ProcessStatus::Down => RunState::Crashed { at_us: 0 },
+                ProcessStatus::Down => RunState::Crashed { at: RealTime::ZERO },
                 ProcessStatus::Lost => RunState::Halted { reason: "it has lost its vote".to_owned() },
             };
             nodes.push(NodeView::new(id, run_state, self.last_reports.get(&id).cloned()));
         }
-        let mut view = ClusterView { now_us: cluster.now_us, real_us: cluster.now_us, nodes, ..ClusterView::default() };
+        let mut view = ClusterView {
+            now: ClusterTime::from_micros(cluster.now_us),
+            real_now: RealTime::from_micros(cluster.now_us),
+            nodes,
+            ..ClusterView::default()
+        };
         view.session.mode = SessionMode::Owner;
         view.members = members(&view);
         view.nodes.retain(|node| view.members.is_member(node.id));
         view.links = cluster.links.iter().map(|(links, rule)| LinkState { links: *links, rule: *rule }).collect();
-        let fault = |text: &str, nodes, disk_delay_us| ActiveFault {
+        let fault = |text: &str, nodes, disk_delay| ActiveFault {
             text: text.to_owned(),
             nodes,
-            disk_delay_us,
+            disk_delay,
             is_ours: true,
             ..ActiveFault::default()
         };
@@ -56,7 +62,7 @@ impl Session {
             // A stalled disk has an infinite delay. Cap it, because a real console session reports
             // a finite delay.
             let delay_us = node.disk_delay_us.map(|us| us.min(60_000_000));
-            view.faults.extend(delay_us.map(|us| fault("slow-disk", vec![id], Some(us))));
+            view.faults.extend(delay_us.map(|us| fault("slow-disk", vec![id], Some(ClusterDuration::from_micros(us)))));
         }
         view
     }

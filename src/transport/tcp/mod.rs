@@ -41,7 +41,7 @@ use super::net::{Listener, Net, bind_advice};
 use super::probes::{ClockReading, LinkMeasurements, Probe};
 use super::tls::Tls;
 use super::{Dropped, Link, cluster_id};
-use crate::model::sent::{SENT_RETENTION_US, SentMessage};
+use crate::model::sent::{SENT_RETENTION, SentMessage};
 use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId, VERSION};
 use crate::util::mutants::mutant;
 use crate::util::random;
@@ -659,8 +659,8 @@ impl Peers {
         if cluster >= real && !clock.is_stopped() {
             return Vec::new();
         }
-        let since_us = clock.now().as_micros().saturating_sub(SENT_RETENTION_US);
-        shared.delay_line.lock().sent_by(shared.spec.node, since_us).collect()
+        let since = clock.now().saturating_sub(SENT_RETENTION);
+        shared.delay_line.lock().sent_by(shared.spec.node, since).collect()
     }
 
     /// Returns and resets the counts of messages dropped by local fault rules, by sender, receiver

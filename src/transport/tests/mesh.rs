@@ -10,6 +10,7 @@ use crate::transport::Link;
 use crate::transport::clock::ClusterClock;
 use crate::transport::faults::{LinkRule, Links, Rules};
 use crate::transport::mesh::{Counts, Mesh};
+use crate::util::time::ClusterDuration;
 
 const N1: NodeId = NodeId(1);
 const N2: NodeId = NodeId(2);
@@ -241,10 +242,10 @@ async fn probes_measure_links_without_counting_as_messages() {
     let probed = |node: NodeId, peer: NodeId| mesh.link_measurements(node).into_iter().find(|link| link.peer == peer);
     let one = probed(N1, N2).unwrap();
     let two_of_one = probed(N2, N1).unwrap();
-    assert!(one.last_received_us.is_some() && two_of_one.last_received_us.is_none(), "{one:?} {two_of_one:?}");
+    assert!(one.last_received.is_some() && two_of_one.last_received.is_none(), "{one:?} {two_of_one:?}");
     assert_eq!((one.lost_from.lost, one.lost_to.lost), (0, one.lost_to.total));
     // Node 3 was never attached.
-    assert_eq!(probed(N1, N3).map(|link| link.last_received_us), Some(None));
+    assert_eq!(probed(N1, N3).map(|link| link.last_received), Some(None));
     assert!(two.incoming.try_recv().is_err() && (1..=2).all(|id| mesh.totals_of(NodeId(id)).is_empty()));
 
     mesh.set_rules(rules(4_000));
@@ -252,5 +253,5 @@ async fn probes_measure_links_without_counting_as_messages() {
         sleep(Duration::from_secs(1)).await;
     }
     let healed = probed(N2, N1).unwrap();
-    assert_eq!(healed.round_trip_us, Some(8_000), "{healed:?}");
+    assert_eq!(healed.round_trip, Some(ClusterDuration::from_millis(8)), "{healed:?}");
 }

@@ -336,7 +336,7 @@ fn probes_detect_only_the_partitioned_link() {
     let [one, two, three] = [N1, N2, N3].map(|id| node(&mut sim, id, 50));
     let lost = |observations: &Observations, peer| observations.probed(peer).map_or(0, |link| link.lost_from.lost);
     let is_measured = |observations: &Observations| {
-        [N1, N2, N3].iter().filter_map(|id| observations.probed(*id)?.round_trip_us).count() == 2
+        [N1, N2, N3].iter().filter_map(|id| observations.probed(*id)?.round_trip).count() == 2
     };
     until(&mut sim, 30, "all are measured", || {
         [&one, &two, &three].into_iter().all(|observations| is_measured(observations))
@@ -346,6 +346,6 @@ fn probes_detect_only_the_partitioned_link() {
     until(&mut sim, 30, "both nodes see lost probes", || lost(&one, N2) >= 5 && lost(&two, N1) >= 5);
     assert_eq!((lost(&one, N3), lost(&two, N3)), before);
     sim.repair("n1", "n2");
-    let last_seen_us = one.probed(N2).unwrap().last_received_us;
-    until(&mut sim, 30, "the link recovers", || one.probed(N2).unwrap().last_received_us > last_seen_us);
+    let last_seen_us = one.probed(N2).unwrap().last_received;
+    until(&mut sim, 30, "the link recovers", || one.probed(N2).unwrap().last_received > last_seen_us);
 }

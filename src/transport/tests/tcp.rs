@@ -671,7 +671,7 @@ async fn probes_detect_cut_links_and_are_not_sent_to_old_releases() {
     let (_book, one, two, three) = three_connected_nodes().await;
     let link =
         |endpoint: &Endpoint, peer| endpoint.peers.link_measurements().into_iter().find(|link| link.peer == peer);
-    let is_measured = |endpoint: &Endpoint, peer| link(endpoint, peer).is_some_and(|link| link.round_trip_us.is_some());
+    let is_measured = |endpoint: &Endpoint, peer| link(endpoint, peer).is_some_and(|link| link.round_trip.is_some());
     until_async("all are measured", || is_measured(&one, N2) && is_measured(&two, N1) && is_measured(&three, N1)).await;
     let clock = link(&one, N2).unwrap().clock.unwrap();
     assert!(clock.ahead_us.unsigned_abs() <= clock.error_us + 100_000, "both nodes share one clock: {clock:?}");

@@ -11,6 +11,7 @@ use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, padded, sanitize, span, truncate, wrap};
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::{checks, clock, duration};
 
 /// The maximum number of client calls kept.
@@ -34,15 +35,15 @@ pub(crate) enum CallOutcome {
     Unknown,
 }
 
-/// A read or write sent by this console. Times are cluster time in microseconds.
+/// A read or write sent by this console.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClientCall {
     pub id: OperationId,
     /// The sanitized command line.
     pub line: String,
-    pub from_us: u64,
+    pub from: ClusterTime,
     /// The completion time and outcome, or `None` while the call is pending.
-    pub end: Option<(u64, CallOutcome)>,
+    pub end: Option<(ClusterTime, CallOutcome)>,
 }
 
 /// The most recent client calls, oldest first.
@@ -51,9 +52,9 @@ pub(crate) struct ClientCalls(VecDeque<ClientCall>);
 
 impl ClientCalls {
     /// Records the start of a read or write. Other operations are ignored.
-    pub(crate) fn begin(&mut self, id: OperationId, operation: &Operation, line: &str, now_us: u64) {
+    pub(crate) fn begin(&mut self, id: OperationId, operation: &Operation, line: &str, now: ClusterTime) {
         if matches!(operation, Operation::Submit { .. } | Operation::Read { .. }) {
-            self.0.push_back(ClientCall { id, line: line.to_owned(), from_us: now_us, end: None });
+            self.0.push_back(ClientCall { id, line: line.to_owned(), from: now, end: None });
             if self.0.len() > MAX_CALLS {
                 self.0.pop_front();
             }
@@ -61,12 +62,12 @@ impl ClientCalls {
     }
 
     /// Records the outcome of the call with this id.
-    pub(crate) fn end(&mut self, id: OperationId, answer: &Answer, now_us: u64) {
+    pub(crate) fn end(&mut self, id: OperationId, answer: &Answer, now: ClusterTime) {
         let Some(call) = self.0.iter_mut().find(|call| call.id == id) else { return };
-        let elapsed_us = match answer {
-            Answer::Client { elapsed_us, .. } => *elapsed_us,
+        let elapsed = match answer {
+            Answer::Client { elapsed, .. } => *elapsed,
             Answer::Done(_) | Answer::Status(_) | Answer::Refused { .. } | Answer::TimedOut { .. } => {
-                now_us.saturating_sub(call.from_us)
+                now.since(call.from)
             }
         };
         let end = match answer {
@@ -74,7 +75,7 @@ impl ClientCalls {
             answer if answer.is_uncertain() => CallOutcome::Unknown,
             _ => CallOutcome::Failed,
         };
-        call.end = Some((call.from_us.saturating_add(elapsed_us), end));
+        call.end = Some((call.from + elapsed, end));
     }
 
     /// Returns the calls, newest first.
@@ -88,23 +89,22 @@ fn outcome(call: &ClientCall) -> (String, Slot) {
         None => (String::from("waiting"), Slot::Info),
         Some((_, CallOutcome::Unknown)) => (String::from("unknown"), Slot::Warn),
         Some((_, CallOutcome::Failed)) => (String::from("not applied"), Slot::Warn),
-        Some((to_us, CallOutcome::Ok)) => (format!("ok {}", duration(to_us.saturating_sub(call.from_us))), Slot::Ok),
+        Some((to, CallOutcome::Ok)) => (format!("ok {}", duration(to.since(call.from))), Slot::Ok),
     }
 }
 
 /// Returns when a call ended, or `None` if it may still take effect.
-fn end_us(call: &ClientCall) -> Option<u64> {
-    call.end.filter(|(_, end)| *end != CallOutcome::Unknown).map(|(to_us, _)| to_us)
+fn end(call: &ClientCall) -> Option<ClusterTime> {
+    call.end.filter(|(_, end)| *end != CallOutcome::Unknown).map(|(to, _)| to)
 }
 
-/// Renders a call as a bar, on a scale of `columns` cells from `from_us` to `to_us`.
-fn bar(call: &ClientCall, (from_us, to_us): (u64, u64), columns: u16, glyphs: &Glyphs) -> String {
+/// Renders a call as a bar, on a scale of `columns` cells from `from` to `to`.
+fn bar(call: &ClientCall, (from, to): (ClusterTime, ClusterTime), columns: u16, glyphs: &Glyphs) -> String {
     let columns = u64::from(columns);
-    let place =
-        |us: u64| us.saturating_sub(from_us).min(to_us - from_us) * columns.saturating_sub(1) / (to_us - from_us);
-    let from = place(call.from_us);
-    let to = end_us(call).map_or_else(|| columns.saturating_sub(1), place).max(from);
-    let open = if end_us(call).is_none() { "?" } else { glyphs.vertical };
+    let place = |at: ClusterTime| at.min(to).since(from) * columns.saturating_sub(1) / to.since(from);
+    let from = place(call.from);
+    let to = end(call).map_or_else(|| columns.saturating_sub(1), place).max(from);
+    let open = if end(call).is_none() { "?" } else { glyphs.vertical };
     let body = glyphs.bar_full.repeat(usize::try_from(to - from).unwrap_or(0));
     format!("{}{body}{open}", " ".repeat(usize::try_from(from).unwrap_or(0)))
 }
@@ -132,17 +132,16 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     lines.extend(side::client_lines(state, theme));
     lines.push(Vec::new());
     let scaled: Vec<&ClientCall> = state.requests.calls().newest().take(SCALED_CALLS).collect();
-    let Some(from_us) = scaled.iter().map(|call| call.from_us).min() else {
+    let Some(from) = scaled.iter().map(|call| call.from).min() else {
         lines.push(vec![span("no writes or reads yet: s submits, R reads", muted)]);
         return lines;
     };
-    let ends = scaled.iter().map(|call| end_us(call).unwrap_or(state.view.now_us));
-    let to_us = ends.max().unwrap_or(from_us).max(from_us + 1);
+    let ends = scaled.iter().map(|call| end(call).unwrap_or(state.view.now));
+    let to = ends.max().unwrap_or(from).max(from + ClusterDuration::from_micros(1));
     let available = columns.saturating_sub(COMMAND_WIDTH + OUTCOME_WIDTH + 2);
     for call in state.requests.calls().newest() {
         let (label, slot) = outcome(call);
-        let drawn =
-            if call.from_us >= from_us { bar(call, (from_us, to_us), available, glyphs) } else { String::new() };
+        let drawn = if call.from >= from { bar(call, (from, to), available, glyphs) } else { String::new() };
         lines.push(vec![
             span(padded(&truncate(&call.line, COMMAND_WIDTH, glyphs), COMMAND_WIDTH + 1), text),
             span(padded(&drawn, available + 1), theme.style(slot)),
@@ -151,8 +150,8 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     }
     let scale = format!(
         "from {} to {}, newest first; ? may still be applied. The load is counted, not listed.",
-        clock(from_us),
-        clock(to_us)
+        clock(from),
+        clock(to)
     );
     lines.push(Vec::new());
     lines.extend(wrap(&scale, columns).into_iter().map(|part| vec![span(part, muted)]));

@@ -18,7 +18,7 @@ pub struct BranchComparison {
 
 impl BranchComparison {
     pub(crate) fn of(names: [String; 2], events: [&EventLog; 2]) -> Self {
-        let is_same = |(one, other): &(&EventLine, &EventLine)| (one.at_us, &one.text) == (other.at_us, &other.text);
+        let is_same = |(one, other): &(&EventLine, &EventLine)| (one.at, &one.text) == (other.at, &other.text);
         let same = events[0].lines.iter().zip(&events[1].lines).take_while(is_same).count();
         let milestones = |events: &EventLog| {
             events.lines.iter().skip(same).filter(|line| line.milestone.is_some()).cloned().collect()
@@ -33,7 +33,7 @@ pub(crate) fn lines(comparison: &BranchComparison, theme: &Theme, columns: u16) 
         let mut rows = vec![span(padded(name, half), theme.style(Slot::Title))];
         for event in events {
             let parts = wrap(event.milestone.as_ref().unwrap_or(&event.text), half.saturating_sub(TIME_WIDTH + 2));
-            let times = std::iter::once(clock(event.at_us)).chain(std::iter::repeat(String::new()));
+            let times = std::iter::once(clock(event.at)).chain(std::iter::repeat(String::new()));
             let row = |(time, part): (String, String)| padded(&(padded(&time, TIME_WIDTH) + &part), half);
             rows.extend(times.zip(parts).map(row).map(|text| span(text, tone_style(theme, event.tone))));
         }

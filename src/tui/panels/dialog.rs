@@ -4,6 +4,8 @@
 //! The most damaging choice is never the default. The input field and the cancel hint stay visible
 //! in any terminal that is large enough to show panes.
 
+use std::time::Duration;
+
 use ratatui::buffer::Buffer;
 use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
@@ -14,7 +16,7 @@ use tui_input::Input;
 use super::drills::{self, DrillRequest};
 use super::{header, health, prompt};
 use crate::insight;
-use crate::model::grammar::DEFAULT_ARM_US;
+use crate::model::grammar::DEFAULT_ARM_DURATION;
 use crate::model::impact::{self, Impact};
 use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, policy, values};
 use crate::raft::NodeId;
@@ -417,13 +419,17 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
         return Vec::new();
     }
     let time = arm.time.value().trim();
-    let duration_us = match if time.is_empty() { Ok(DEFAULT_ARM_US) } else { values::duration(time) } {
-        Ok(0) => Err(String::from("the duration cannot be zero: try 15m")),
-        Ok(us) => Ok(us),
+    let duration = match if time.is_empty() {
+        Ok(DEFAULT_ARM_DURATION)
+    } else {
+        values::duration(time).map(Duration::from_micros)
+    } {
+        Ok(Duration::ZERO) => Err(String::from("the duration cannot be zero: try 15m")),
+        Ok(duration) => Ok(duration),
         Err(error) => Err(sanitize(&error.to_string())),
     };
-    match duration_us {
-        Ok(duration_us) => {
+    match duration {
+        Ok(duration) => {
             let access = arm.access;
             let refused = arm.refused;
             if state.view.session.arm_error(access).is_some() {
@@ -435,7 +441,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
             }
             state.mode = InputMode::Browse;
             state.requests.after_arming = refused;
-            send(state, Operation::Arm { access, duration_us, reason })
+            send(state, Operation::Arm { access, duration, reason })
         }
         Err(error) => {
             arm.field = Field::Time;

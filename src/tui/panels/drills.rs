@@ -144,8 +144,7 @@ pub(crate) fn preview(
             Ok(StepFault::Overload(_)) => nothing,
             Ok(StepFault::Operation(operation)) => {
                 let is_attached = view.session.hosting == Hosting::Attached && !view.is_polled();
-                let operation =
-                    if is_attached { impact::undoable(operation, step.ttl.as_micros() as u64) } else { operation };
+                let operation = if is_attached { impact::undoable(operation, step.ttl) } else { operation };
                 let undo = impact::undo_all(&operation);
                 let cannot = std::iter::once(&operation).chain(&undo).find_map(|one| {
                     match policy::support_for(one, capabilities) {

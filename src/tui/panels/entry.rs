@@ -14,6 +14,7 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::util::time::ClusterTime;
 use crate::util::units::clock;
 
 /// Returns the description, term and style for an entry's state on one node.
@@ -41,12 +42,12 @@ fn acknowledged(state: &State, context: &DrawContext<'_>, index: Index) -> Optio
         return Some("none yet".to_owned());
     }
     // Group the nodes by the time at which the leader first reported their acknowledgment.
-    let mut known: BTreeMap<Option<u64>, Vec<NodeId>> = BTreeMap::new();
+    let mut known: BTreeMap<Option<ClusterTime>, Vec<NodeId>> = BTreeMap::new();
     for node in all {
-        known.entry(state.entry_history.on_disk_us(node, index)).or_default().push(node);
+        known.entry(state.entry_history.on_disk_at(node, index)).or_default().push(node);
     }
-    let by = |(us, nodes): (&Option<u64>, &Vec<NodeId>)| match us {
-        Some(us) => format!("{} by {}", format_node_ids(nodes), clock(*us)),
+    let by = |(at, nodes): (&Option<ClusterTime>, &Vec<NodeId>)| match at {
+        Some(at) => format!("{} by {}", format_node_ids(nodes), clock(*at)),
         None => format_node_ids(nodes),
     };
     Some(known.iter().map(by).collect::<Vec<_>>().join(", "))
@@ -75,11 +76,11 @@ pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) ->
         push_field("chain", &format!("{chain}: the log up to {until}"), Slot::Text);
     }
     let stages = [
-        ("proposed", state.entry_history.proposed_us(index)),
-        ("committed", state.entry_history.committed_us(index)),
-        ("applied", command.map(|(_, at_us)| at_us)),
+        ("proposed", state.entry_history.proposed_at(index)),
+        ("committed", state.entry_history.committed_at(index)),
+        ("applied", command.map(|(_, at)| at)),
     ];
-    let stages: Vec<_> = stages.iter().filter_map(|(what, us)| Some(format!("{what} {}", clock((*us)?)))).collect();
+    let stages: Vec<_> = stages.iter().filter_map(|(what, at)| Some(format!("{what} {}", clock((*at)?)))).collect();
     if !stages.is_empty() && !is_conflict {
         push_field("times", &stages.join(", "), Slot::Text);
     }

@@ -1,7 +1,5 @@
 //! The events pane, which lists pinned events, pending requests and then all events, newest first.
 
-use std::time::Duration;
-
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
@@ -18,6 +16,7 @@ use crate::tui::widgets::frame::{PaneFrame, draw_frame};
 use crate::tui::widgets::text::{Span, fit, sanitize, spacer, span, tone_style, truncate_at_word, width, wrap_to_rows};
 use crate::tui::widgets::{ListView, selection_marker};
 use crate::util::text::utc;
+use crate::util::time::UnixTime;
 use crate::util::units::{clock, duration};
 
 /// The width of the time column.
@@ -225,13 +224,14 @@ fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
 /// journal events. They use UTC instead. An event from today shows its time of day, and an older
 /// one shows its date.
 pub(crate) fn format_time(state: &State, line: &EventLine) -> String {
-    let Some(unix_us) =
-        line.unix_us.filter(|us| *us > 0 && (line.is_from_journal || state.view.session.hosting == Hosting::Attached))
+    let Some(unix_time) = line
+        .unix_time
+        .filter(|at| *at > UnixTime::ZERO && (line.is_from_journal || state.view.session.hosting == Hosting::Attached))
     else {
-        return clock(line.at_us);
+        return clock(line.at);
     };
-    let at = utc(Duration::from_micros(unix_us));
-    let today = utc(Duration::from_micros(state.view.unix_us));
+    let at = utc(unix_time.since_start());
+    let today = utc(state.view.unix_time.since_start());
     let part = if at.get(..DATE_LEN) == today.get(..DATE_LEN) { DATE_LEN + 1..DATE_LEN + 9 } else { 0..DATE_LEN };
     let part = at.get(part).unwrap_or_default();
     part.strip_prefix("20").filter(|day| day.contains('-')).unwrap_or(part).to_owned()
@@ -242,7 +242,7 @@ pub(crate) fn format_time(state: &State, line: &EventLine) -> String {
 fn repeat_suffix(line: &EventLine) -> String {
     match line.count {
         0 | 1 => String::new(),
-        times if line.last_us > line.at_us => format!("  x{times} in {}", duration(line.last_us - line.at_us)),
+        times if line.last_at > line.at => format!("  x{times} in {}", duration(line.last_at.since(line.at))),
         times => format!("  x{times}"),
     }
 }
@@ -291,6 +291,6 @@ pub(crate) fn toggle_pin(state: &mut State) {
     if selected.is_none() && !pins.is_empty() {
         pins.clear();
     } else if let Some(line) = selected.or(newest).and_then(|serial| state.events.line(serial)) {
-        filters::toggle_pin(pins, line.clone(), |a, b| (a.at_us, &a.text) == (b.at_us, &b.text));
+        filters::toggle_pin(pins, line.clone(), |a, b| (a.at, &a.text) == (b.at, &b.text));
     }
 }

@@ -79,7 +79,7 @@ fn forecast_lines(state: &State, past: &PastForecast, theme: &Theme, columns: u1
     let mut push_field =
         |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &sanitize(value), slot, theme, columns));
     push_field("did", &command::line(state.session.grammar(), &forecast.operation), Slot::Text);
-    push_field("when", &clock(past.at_us), Slot::Text);
+    push_field("when", &clock(past.at), Slot::Text);
     push_field("expected", &insight::describe_forecast(&state.view, forecast), Slot::Text);
     push_field(outcome_name(past), &insight::describe_forecast_result(past), slot(past.result.as_ref()));
     lines

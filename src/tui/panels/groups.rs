@@ -54,7 +54,7 @@ pub(crate) fn open(state: &mut State) {
 pub(crate) fn replace(state: &mut State, groups: SurveyResult) {
     let name = selected(state);
     if let Ok(list) = &groups {
-        state.panels.charts.observe_groups(list, state.view.now_us);
+        state.panels.charts.observe_groups(list, state.view.now);
     }
     state.session.set_groups(groups);
     state.display.invalidate();

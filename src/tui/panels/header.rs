@@ -3,12 +3,14 @@
 //! Its second line has the tabs, and says what kind of session this is. Only what is dangerous,
 //! such as an armed console, is highlighted there.
 
+use std::time::Duration;
+
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::{dialog, health, tabs};
 use crate::insight;
-use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_US, SessionMode};
+use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_AGE, SessionMode};
 use crate::raft::{NodeId, Term};
 use crate::tui::action::BrowseAction;
 use crate::tui::layout::Areas;
@@ -18,6 +20,7 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::status_line::{self, EXPANDABLE, StatusItem, status_item};
 use crate::tui::widgets::text::{Span, sanitize, span, spans_width, truncate, width};
 use crate::tui::widgets::writer::LineWriter;
+use crate::util::time::ClusterTime;
 use crate::util::units::{age, minutes, or_dash};
 
 /// The width of the usual tabs, which have priority over the long forms beside them.
@@ -117,8 +120,8 @@ fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
 fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
     let mut leaders = view.self_declared_leaders();
     // Ignore leaders with stale reports, because they may have stepped down since.
-    if leaders.iter().any(|leader| state.stale_us(leader).is_none()) {
-        leaders.retain(|leader| state.stale_us(leader).is_none());
+    if leaders.iter().any(|leader| state.stale_age(leader).is_none()) {
+        leaders.retain(|leader| state.stale_age(leader).is_none());
     }
     let in_term = |term: Option<Term>| term.map(|term| format!(" term {term}")).unwrap_or_default();
     let (short, more, slot) = match leaders[..] {
@@ -188,24 +191,24 @@ pub(crate) fn mode_label(state: &State) -> String {
     match &state.view.session.mode {
         SessionMode::Owner => String::new(),
         SessionMode::Observe => String::from("read-only"),
-        SessionMode::Armed { remaining_us, .. } => format!("{} left", armed_label(state, *remaining_us)),
+        SessionMode::Armed { remaining, .. } => format!("{} left", armed_label(state, *remaining)),
     }
 }
 
-fn armed_label(state: &State, left_us: u64) -> String {
-    format!("{} {}", state.view.session.mode.name().to_uppercase(), minutes(state.left_us(left_us)))
+fn armed_label(state: &State, left: Duration) -> String {
+    format!("{} {}", state.view.session.mode.name().to_uppercase(), minutes(state.left(left)))
 }
 
 /// Returns the highlighted header item for the session's mode.
 fn mode(state: &State, theme: &Theme) -> Option<StatusItem> {
-    let (access, left_us) = match state.view.session.mode {
+    let (access, left) = match state.view.session.mode {
         SessionMode::Owner => return None,
         SessionMode::Observe => return Some(status_item(7, vec![span(mode_label(state), theme.style(Slot::Muted))])),
-        SessionMode::Armed { access, remaining_us, .. } => (access, remaining_us),
+        SessionMode::Armed { access, remaining, .. } => (access, remaining),
     };
     let style = theme.style(if access == Access::Chaos { Slot::Drill } else { Slot::Operate });
     let long = mode_label(state);
-    let short = armed_label(state, left_us);
+    let short = armed_label(state, left);
     let short = vec![span(format!(" {short} "), style)];
     let long = vec![span(format!(" {long} "), style)];
     Some(StatusItem { priority: 9, long, short })
@@ -213,8 +216,8 @@ fn mode(state: &State, theme: &Theme) -> Option<StatusItem> {
 
 /// Returns the age of the oldest report among the nodes that answer.
 fn report_age(state: &State, theme: &Theme) -> Span {
-    let oldest = state.view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| state.age_us(node)).max();
-    let slot = if oldest >= Some(STALE_US) { Slot::Warn } else { Slot::Muted };
+    let oldest = state.view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| state.age(node)).max();
+    let slot = if oldest >= Some(STALE_AGE) { Slot::Warn } else { Slot::Muted };
     span(format!("age {}", or_dash(oldest.map(age))), theme.style(slot))
 }
 
@@ -226,12 +229,12 @@ fn position(state: &State, position: &Position) -> String {
         (true, (recorded, 1)) => format!(", {recorded}x"),
         (true, (recorded, real)) => format!(", {recorded}/{real}x"),
     };
-    format!(" {word} {} of {}{speed} ", tenths(state.view.now_us), tenths(position.last_us))
+    format!(" {word} {} of {}{speed} ", tenths(state.view.now), tenths(position.last_at))
 }
 
 /// Formats a cluster time as `mm:ss.t`.
-fn tenths(us: u64) -> String {
-    format!("{}.{}", minutes(us), us / 100_000 % 10)
+fn tenths(time: ClusterTime) -> String {
+    format!("{}.{}", minutes(time.since_start()), time.as_millis() / 100 % 10)
 }
 
 /// Describes the pace, between the keys that change it.
@@ -264,7 +267,7 @@ fn clock(state: &State, theme: &Theme) -> Vec<Span> {
     };
     let name = if is_wide { "clock " } else { "" };
     // At full speed, the header is redrawn only once per second.
-    let time = if view.pace.is_slow() || view.stopped { tenths(view.now_us) } else { minutes(view.now_us) };
+    let time = if view.pace.is_slow() || view.stopped { tenths(view.now) } else { minutes(view.now.since_start()) };
     vec![pace, span(format!("  {name}{time}"), theme.style(Slot::Muted))]
 }
 

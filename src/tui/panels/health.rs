@@ -63,7 +63,7 @@ pub(crate) fn verdict_label(view: &ClusterView) -> (&'static str, Slot) {
 /// safety rule is broken.
 pub(crate) fn summary(view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
     let (verdict, (words, slot)) = (insight::verdict(view), verdict_label(view));
-    let since = insight::waiting_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}", age(us)));
+    let since = insight::unhealthy_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}", age(us)));
     let pad = if slot == Slot::Violation { " " } else { "" };
     let short = vec![span(format!("{pad}{words}{}{pad}", since.unwrap_or_default()), theme.style(slot))];
     let mut long = short.clone();
@@ -82,8 +82,7 @@ pub(crate) fn summary(view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
 
 fn throughput(per_second: Option<f32>, latency: Latency) -> String {
     let per_second = per_second.filter(|it| *it > 0.0).map(|it| format!(" {}/s", rate(it)));
-    let times =
-        latency.p50_us.zip(latency.p99_us).map(|(p50, p99)| format!(" p50 {} p99 {}", duration(p50), duration(p99)));
+    let times = latency.p50.zip(latency.p99).map(|(p50, p99)| format!(" p50 {} p99 {}", duration(p50), duration(p99)));
     per_second.into_iter().chain(times).collect()
 }
 
@@ -119,7 +118,7 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         let count = counted(view.faults.len(), "fault", "faults");
         let style = theme.style(Slot::Warn);
         let list: Vec<_> = view.faults.iter().map(|fault| describe_fault(state, fault)).collect();
-        let left = first.remaining_us.map(|us| format!(", {} left", seconds(state.left_us(us)))).unwrap_or_default();
+        let left = first.remaining.map(|left| format!(", {} left", seconds(state.left(left)))).unwrap_or_default();
         let long = vec![span(format!("{count}: {}", list.join("; ")), style)];
         all.push(StatusItem { priority: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
     }
@@ -127,7 +126,7 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         all.push(status_item(5, vec![span("values masked", theme.style(Slot::Muted))]));
     }
     if let Some(load) = view.load {
-        let left = load.remaining_us.map_or_else(String::new, |us| format!(" for {}", duration(us)));
+        let left = load.remaining.map_or_else(String::new, |left| format!(" for {}", duration(left)));
         all.push(status_item(6, vec![span(format!("load {}/s{left}", load.per_second), theme.style(Slot::Info))]));
     }
     all
@@ -174,7 +173,7 @@ pub(crate) fn describe_alarm(alarm: &Alarm) -> String {
 
 /// Formats a fault with its remaining time and its owner.
 pub(crate) fn describe_fault(state: &State, fault: &ActiveFault) -> String {
-    let left = fault.remaining_us.map_or_else(String::new, |us| format!("  {} left", seconds(state.left_us(us))));
+    let left = fault.remaining.map_or_else(String::new, |left| format!("  {} left", seconds(state.left(left))));
     let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!("  by {}", sanitize(by)));
     format!("{}{left}{by}", sanitize(&fault.text))
 }

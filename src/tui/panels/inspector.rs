@@ -3,6 +3,8 @@
 //! The page shows everything that the node reports. A node that runs an older release reports fewer
 //! values, and the missing ones are omitted.
 
+use std::time::Duration;
+
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
@@ -10,10 +12,11 @@ use ratatui::widgets::Widget;
 use super::page::{LABEL_WIDTH, label, labeled};
 use super::{links, side};
 use crate::insight::{self, describe_step_down};
+use crate::model::TICK;
 use crate::model::{ClusterView, Latency, Metrics, NativeReport, NodeView, RunState, Traffic};
 use crate::raft::event::ProgressMode;
 use crate::raft::status::Status;
-use crate::raft::{Configuration, Index, NodeId, Role, TICK_US, format_node_ids};
+use crate::raft::{Configuration, Index, NodeId, Role, format_node_ids};
 use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
@@ -21,6 +24,7 @@ use crate::tui::widgets::TextView;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
 use crate::tui::widgets::text::{Span, sanitize, span, truncate, wrap};
+use crate::util::time::ClusterDuration;
 use crate::util::units::{age, counted, duration, or_dash, percent, rate, size};
 
 /// The maximum width of the report age and the round-trip time together.
@@ -69,8 +73,9 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
                 ("applied", metrics.apply_latency),
             ];
             for (word, latency) in stages {
-                let time = |us: Option<u64>| us.map_or_else(|| String::from(context.glyphs.unknown), duration);
-                let value = format!("p50 {:>7}  p99 {:>7}", time(latency.p50_us), time(latency.p99_us));
+                let time =
+                    |span: Option<ClusterDuration>| span.map_or_else(|| String::from(context.glyphs.unknown), duration);
+                let value = format!("p50 {:>7}  p99 {:>7}", time(latency.p50), time(latency.p99));
                 lines.push(vec![span(format!("{word:<17}"), muted), span(value, theme.style(Slot::Text))]);
             }
             lines.extend(peer_lines(&context, leader));
@@ -84,7 +89,7 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
     let theme = context.theme;
     let (role, style) = context.role(node, false);
     let mut lines = vec![vec![span(label("role"), theme.style(Slot::Muted)), span(role, style)]];
-    let stale = context.state.stale_us(node);
+    let stale = context.state.stale_age(node);
     let cause = match &node.run_state {
         RunState::Halted { reason } => Some((sanitize(reason), Slot::Bad)),
         RunState::Unreachable { reason, .. } => {
@@ -95,10 +100,10 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
             let cause = "frozen, as if by SIGSTOP: its timers will fire late. P resumes it";
             Some((String::from(cause), Slot::Warn))
         }
-        RunState::Running if let Some(age_us) = stale => {
+        RunState::Running if let Some(report_age) = stale => {
             let role =
                 node.role.map_or("running", |role| if role == Role::PreCandidate { "pre-vote" } else { role.name() });
-            Some((format!("last report {} ago, as {role}: its current state is unknown", age(age_us)), Slot::Warn))
+            Some((format!("last report {} ago, as {role}: its current state is unknown", age(report_age)), Slot::Warn))
         }
         RunState::Connecting
         | RunState::Starting
@@ -113,8 +118,8 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
         let unknown = context.glyphs.unknown;
         let or_unknown = |text: &str| if text.is_empty() { String::from(unknown) } else { sanitize(text) };
         let old =
-            context.state.age_us(node).map_or_else(|| String::from("no report yet"), |us| format!("age {}", age(us)));
-        let round_trip = reach.round_trip_us.map_or_else(|| String::from(unknown), duration);
+            context.state.age(node).map_or_else(|| String::from("no report yet"), |time| format!("age {}", age(time)));
+        let round_trip = reach.round_trip.map_or_else(|| String::from(unknown), duration);
         let address = or_unknown(&reach.address);
         let timings = format!("{old}  rtt {round_trip}");
         // In a narrow panel the timings get their own line, so that changing numbers do not shift
@@ -157,7 +162,7 @@ pub(crate) fn node_lines(context: &DrawContext<'_>, node: &NodeView, columns: u1
 
 /// Returns the lines about a polled member's status and its unavailable data sources.
 fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
-    let time = |us: Option<u64>| or_dash(us.map(duration));
+    let time = |span: Option<Duration>| or_dash(span.map(duration));
     let vitals = &node.vitals;
     let last = node.last.map(|last| last.index);
     let mut fields: Vec<_> = node.label.iter().map(|label| ("id", sanitize(&label.native_id))).collect();
@@ -167,7 +172,7 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
             format!("{}, voted for {}, follows {}", or_dash(node.term), or_dash(node.voted_for), or_dash(node.leader)),
         ),
         ("log", format!("last {}  commit {}  applied {}", or_dash(last), or_dash(node.commit), or_dash(node.applied))),
-        ("disk", format!("sync p50 {} p99 {}", time(vitals.sync.p50_us), time(vitals.sync.p99_us))),
+        ("disk", format!("sync p50 {} p99 {}", time(vitals.sync.p50), time(vitals.sync.p99))),
     ]);
     fields.extend(vitals.database.map(|database| ("database", insight::describe_database(&database))));
     let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
@@ -188,11 +193,9 @@ fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &NativeReport, 
     if is_fresh {
         fields.extend(activity_fields(context, own));
     }
-    let time = |us: Option<u64>| us.map_or_else(|| String::from(unknown), duration);
-    let latency = |latency: Latency| format!("p50 {} p99 {}", time(latency.p50_us), time(latency.p99_us));
-    fields.push(("disk", format!("sync {}, epoch {}", latency(own.metrics.sync), own.status.epoch)));
+    fields.push(("disk", format!("sync {}, epoch {}", percentiles(own.metrics.sync, unknown), own.status.epoch)));
     if node.is_leader() {
-        fields.push(("commit", latency(own.metrics.commit_latency)));
+        fields.push(("commit", percentiles(own.metrics.commit_latency, unknown)));
     }
     let slot = if is_fresh { Slot::Text } else { Slot::Muted };
     let mut lines: Vec<Vec<Span>> =
@@ -232,7 +235,7 @@ fn log_fields(status: &Status, unknown: &str) -> Vec<(&'static str, String)> {
 fn activity_fields(context: &DrawContext<'_>, own: &NativeReport) -> Vec<(&'static str, String)> {
     let status = &own.status;
     let metrics = &own.metrics;
-    let ticks = |ticks: u64| duration(ticks * TICK_US);
+    let ticks = |ticks: u64| duration(ticks * TICK);
     let timer = if status.role == Role::Leader {
         format!("heartbeat in {}, every {}", ticks(status.heartbeat_in), ticks(own.heartbeat_ticks))
     } else {
@@ -321,9 +324,10 @@ pub(crate) fn peer_lines(context: &DrawContext<'_>, node: &NodeView) -> Vec<Vec<
             or_dash(peer.next_index),
             truncate(&mode, 9, context.glyphs),
             or_dash(peer.in_flight.map(|(messages, _)| messages)),
-            or_dash(peer.silent_us.map(duration))
+            or_dash(peer.silence.map(duration))
         );
-        let is_silent = peer.silent_us.zip(node.vitals.election_timeout_us).is_some_and(|(us, limit)| us >= 2 * limit);
+        let is_silent =
+            peer.silence.zip(node.vitals.election_timeout).is_some_and(|(silence, limit)| silence >= 2 * limit);
         let slot = if peer.counted && !is_silent { Slot::Text } else { Slot::Warn };
         lines.push(vec![span(text, theme.style(slot))]);
     }
@@ -474,8 +478,8 @@ pub(crate) fn report_lines(
 ) -> Vec<Vec<Span>> {
     let age = context
         .state
-        .age_us(node)
-        .map_or_else(|| String::from("just now, in this process"), |us| format!("{} ago", age(us)));
+        .age(node)
+        .map_or_else(|| String::from("just now, in this process"), |time| format!("{} ago", age(time)));
     let age = if node.is_running() { age } else { String::from("before it stopped") };
     let mut fields = vec![("reported", age)];
     fields.extend(raft_fields(&own.status));
@@ -486,4 +490,9 @@ pub(crate) fn report_lines(
     let mut lines = vec![Vec::new()];
     lines.extend(fields.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)));
     lines
+}
+
+fn percentiles(latency: Latency<impl crate::util::time::Span>, unknown: &str) -> String {
+    let [p50, p99] = [latency.p50, latency.p99].map(|time| time.map_or_else(|| String::from(unknown), duration));
+    format!("p50 {p50} p99 {p99}")
 }

@@ -51,7 +51,7 @@ pub(crate) fn describe_peer(view: &ClusterView, node: NodeId, peer: NodeId) -> S
         Reachability::Open { lost } => format!("{}% loss", percent(lost)),
     });
     let state = if sent == received { sent } else { format!("{sent} outbound, {received} inbound") };
-    outbound.round_trip_us.map(|us| format!("{}, ", duration(us))).unwrap_or_default() + &state
+    outbound.round_trip.map(|time| format!("{}, ", duration(time))).unwrap_or_default() + &state
 }
 
 fn percent(lost: ProbeLoss) -> u32 {
@@ -107,7 +107,7 @@ impl<'a> LinkCell<'a> {
     }
 
     fn word(&self) -> String {
-        let round_trip = self.link.round_trip_us.map_or_else(|| String::from("open"), duration);
+        let round_trip = self.link.round_trip.map_or_else(|| String::from("open"), duration);
         match self.link.reachability {
             Reachability::Cut => String::from("cut"),
             Reachability::Unknown => String::new(),
@@ -126,7 +126,7 @@ impl<'a> LinkCell<'a> {
         let back = if self.is_one_way() { format!(", but {to} reaches {from}") } else { String::new() };
         let found = match link.reachability {
             Reachability::Cut => return Some(format!("{from}{}{to}  cut by a fault{back}", context.glyphs.to)),
-            Reachability::Closed { for_us } => format!("no traffic for {}{back}", age(for_us)),
+            Reachability::Closed { lasted } => format!("no traffic for {}{back}", age(lasted)),
             Reachability::Open { lost } if lost.lost > 0 => format!("{} of {} probes lost", lost.lost, lost.total),
             Reachability::Open { .. } => String::from("open"),
             Reachability::Unknown => String::from("not measured"),

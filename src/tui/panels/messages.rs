@@ -63,17 +63,17 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let place = |node: NodeId| ids.iter().position(|id| *id == node);
     let mut sent: Vec<(NodeId, SentMessage)> =
         state.view.nodes.iter().flat_map(|node| node.sent.iter().map(|message| (node.id, *message))).collect();
-    sent.sort_by_key(|(_, message)| std::cmp::Reverse(message.sent_us));
+    sent.sort_by_key(|(_, message)| std::cmp::Reverse(message.sent_at));
     let mut heads = vec![span(format!("{:<TIME_WIDTH$}", "sent"), muted)];
     heads.extend(ids.iter().map(|id| span(format!("{:<step$}", id.to_string()), muted)));
     let mut lines = vec![heads];
     for (from, message) in sent.into_iter().take(ROWS_MAX) {
         let (Some(from), Some(to)) = (place(from), place(message.to)) else { continue };
-        let arrives = message.due_us.is_some();
+        let arrives = message.due_at.is_some();
         let style = if arrives { text } else { theme.style(Slot::Warn) };
         let lost = if arrives { "" } else { ", lost" };
         lines.push(vec![
-            span(format!("{:<TIME_WIDTH$}", clock(message.sent_us)), muted),
+            span(format!("{:<TIME_WIDTH$}", clock(message.sent_at)), muted),
             span(row(ids.len(), step, Some((from, to, arrives)), glyphs), style),
             span(format!("  {}{lost}", describe(&message)), style),
         ]);

@@ -10,7 +10,7 @@ use ratatui::widgets::Widget;
 
 use super::{data, log};
 use crate::insight::{self, Presence};
-use crate::model::{ClusterView, Figure, Hosting, Metrics, NodeView, ReadProbe, RunState, STALE_US, Unit};
+use crate::model::{ClusterView, Figure, Hosting, Metrics, NodeView, ReadProbe, RunState, STALE_AGE, Unit};
 use crate::raft::status::Status;
 use crate::raft::{Index, NodeId, Role};
 use crate::tui::elements::{Pane, Tone};
@@ -349,7 +349,7 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
     if context.view.session.hosting != Hosting::InProcess {
         all.push(number_column("age", if context.view.is_polled() { 11 } else { 14 }, 5, age_of));
         all.push(number_column("rtt", 3, 6, |c, n| {
-            let round_trip = n.connection.as_ref().and_then(|reach| reach.round_trip_us).filter(|_| c.is_fresh(n));
+            let round_trip = n.connection.as_ref().and_then(|reach| reach.round_trip).filter(|_| c.is_fresh(n));
             c.value(n, round_trip.map(duration))
         }));
     }
@@ -386,7 +386,7 @@ fn is_polled_default(node: &NodeView, column: &str) -> bool {
         "term" | "last" => node.term.is_some(),
         "applied" | "lag" => node.applied.is_some(),
         "sent" | "received" => vitals.figures.contains_key(&Figure::SentBytes),
-        "sync-p99" => vitals.sync.p99_us.is_some() || vitals.database.is_some(),
+        "sync-p99" => vitals.sync.p99.is_some() || vitals.database.is_some(),
         "database" => vitals.database.is_some(),
         "reads" => vitals.read_probe.is_some(),
         _ => false,
@@ -457,9 +457,9 @@ fn fit_columns(context: &DrawContext<'_>, available: u16, is_joined: bool) -> Ve
 
 /// Formats the age of the node's last report.
 fn age_of(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
-    let Some(us) = context.state.age_us(node) else { return vec![context.unknown()] };
-    let slot = if us >= STALE_US { Slot::Warn } else { Slot::Muted };
-    vec![span(age(us), context.theme.style(slot))]
+    let Some(report_age) = context.state.age(node) else { return vec![context.unknown()] };
+    let slot = if report_age >= STALE_AGE { Slot::Warn } else { Slot::Muted };
+    vec![span(age(report_age), context.theme.style(slot))]
 }
 
 fn lag(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
@@ -545,8 +545,8 @@ fn message_rates(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
 }
 
 fn sync(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {
-    let p99_us = node.vitals.sync.p99_us.filter(|_| node.is_running());
-    context.value(node, p99_us.map(duration))
+    let p99 = node.vitals.sync.p99.filter(|_| node.is_running());
+    context.value(node, p99.map(duration))
 }
 
 fn digest(context: &DrawContext<'_>, node: &NodeView) -> Vec<Span> {

@@ -1,7 +1,5 @@
 //! The scrollable pop-up that hosts all detail pages, and the detail page of an event.
 
-use std::time::Duration;
-
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
@@ -202,13 +200,13 @@ fn event_lines(state: &State, theme: &Theme, serial: u64, columns: u16) -> Vec<V
     lines.push(Vec::new());
     let text = theme.style(Slot::Text);
     if line.is_from_journal {
-        let when = format!("{} before attaching, from the node's journal", duration(line.at_us));
+        let when = format!("{} before attaching, from the node's journal", duration(line.at.since_start()));
         lines.push(vec![span(label("when"), muted), span(when, text)]);
     } else {
-        lines.push(vec![span(label("when"), muted), span(clock(line.at_us), text)]);
+        lines.push(vec![span(label("when"), muted), span(clock(line.at), text)]);
     }
-    if let Some(unix_us) = line.unix_us {
-        lines.push(vec![span(label("UTC"), muted), span(utc(Duration::from_micros(unix_us)), text)]);
+    if let Some(unix_time) = line.unix_time {
+        lines.push(vec![span(label("UTC"), muted), span(utc(unix_time.since_start()), text)]);
     }
     if let Some(node) = line.node {
         lines.push(vec![span(label("where"), muted), span(node.to_string(), theme.style(Slot::Text))]);

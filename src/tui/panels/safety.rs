@@ -36,8 +36,8 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         let checks = format!("({})", checks(line.checks));
         let (verdict, evidence) = match &line.verdict {
             SafetyVerdict::Ok => (format!("ok {checks}"), None),
-            SafetyVerdict::Violated { evidence, at_us, .. } => {
-                (String::from(" VIOLATED "), Some(format!("{}, detected at {}", sanitize(evidence), clock(*at_us))))
+            SafetyVerdict::Violated { evidence, at, .. } => {
+                (String::from(" VIOLATED "), Some(format!("{}, detected at {}", sanitize(evidence), clock(*at))))
             }
             SafetyVerdict::Unknown { reason } => {
                 match unknown.iter_mut().find(|(known, _)| known == reason) {

@@ -16,6 +16,7 @@ use crate::tui::widgets::TextView;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
 use crate::tui::widgets::text::{Span, sanitize, span, wrap_lines};
 use crate::tui::widgets::writer::LineWriter;
+use crate::util::time::ClusterDuration;
 use crate::util::units::{clock, duration, rate, size};
 
 /// The height of the clients panel, including its frame.
@@ -81,7 +82,7 @@ fn load(state: &State, theme: &Theme) -> Vec<Span> {
             format!(
                 "{}/s{}",
                 load.per_second,
-                load.remaining_us.map_or_else(String::new, |us| format!(" for {}", duration(us)))
+                load.remaining.map_or_else(String::new, |left| format!(" for {}", duration(left)))
             )
         },
     );
@@ -93,12 +94,12 @@ pub(crate) fn client_lines(state: &State, theme: &Theme) -> Vec<Vec<Span>> {
     let unknown = state.glyphs().unknown;
     let muted = theme.style(Slot::Muted);
     let text = theme.style(Slot::Text);
-    let time = |us: Option<u64>| us.map_or_else(|| String::from(unknown), duration);
+    let time = |span: Option<ClusterDuration>| span.map_or_else(|| String::from(unknown), duration);
     let line = |word: &str, value: String| vec![span(format!("{word:<12}"), muted), span(value, text)];
     let mut lines = vec![
         load(state, theme),
         line("applied", format!("{} ({}/s)", clients.applied, rate(clients.applied_per_second))),
-        line("latency", format!("p50 {} p99 {}", time(clients.latency.p50_us), time(clients.latency.p99_us))),
+        line("latency", format!("p50 {} p99 {}", time(clients.latency.p50), time(clients.latency.p99))),
         line("reads", clients.reads.to_string()),
         line("waiting", clients.waiting.to_string()),
         line("not applied", clients.not_applied.to_string()),
@@ -124,8 +125,8 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
     for fault in &state.view.faults {
         let mut line = vec![span(format!("#{} ", fault.number), muted), span(describe_fault(state, fault), warn)];
         // Show the start time only for faults without a countdown.
-        if fault.remaining_us.is_none() {
-            line.push(span(format!("  until healed, since {}", clock(fault.since_us)), muted));
+        if fault.remaining.is_none() {
+            line.push(span(format!("  until healed, since {}", clock(fault.since)), muted));
         }
         lines.push(line);
         if let Some((_, what)) = command::usage(state.session.grammar(), &fault.text).filter(|_| with_description) {
@@ -141,7 +142,7 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
         lines.push(vec![span(format!("{} heals all faults", state.keymap.key_of(BrowseAction::Heal)), muted)]);
     }
     for alarm in &state.view.alarms {
-        let since = if alarm.number > 0 { format!("  since {}", clock(alarm.since_us)) } else { String::new() };
+        let since = if alarm.number > 0 { format!("  since {}", clock(alarm.since)) } else { String::new() };
         lines.push(vec![span("alarm ", bad), span(describe_alarm(alarm), theme.style(Slot::Text)), span(since, muted)]);
     }
     lines

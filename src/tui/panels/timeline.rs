@@ -11,6 +11,7 @@ use ratatui::layout::Rect;
 
 use super::events;
 use crate::insight;
+use crate::model::EarlierEvent;
 use crate::model::{ClusterEventKind, FaultKind, RunState, TimelineSample, VerdictKind};
 use crate::raft::{EventKind, NodeId, Term};
 use crate::tui::action::TimelineAction;
@@ -27,6 +28,7 @@ use crate::tui::widgets::frame::{draw_popup, inset};
 use crate::tui::widgets::text::{Span, sanitize, span, tone_style, truncate_at_word, width};
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::text::utc;
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::{age, clock, duration, exact_duration, or_dash, rate};
 
 /// The zoom levels, each as a duration in microseconds and a label.
@@ -77,8 +79,8 @@ pub struct Timeline {
 impl Timeline {
     /// Creates a timeline that is zoomed out just enough to show the whole session, but at most
     /// five minutes. If there are events from before the session, it shows five minutes.
-    pub(crate) fn opened(now_us: u64, has_earlier_events: bool) -> Self {
-        let is_too_short = |(us, _): &&(u64, &str)| *us < 300_000_000 && (has_earlier_events || *us < now_us);
+    pub(crate) fn opened(now: ClusterTime, has_earlier_events: bool) -> Self {
+        let is_too_short = |(us, _): &&(u64, &str)| *us < 300_000_000 && (has_earlier_events || *us < now.as_micros());
         Self { span: SPANS.iter().take_while(is_too_short).count(), at_us: None }
     }
 
@@ -89,31 +91,31 @@ impl Timeline {
 
     /// Returns the start and end of the visible period. The period normally ends now. It moves back
     /// as needed to keep the cursor at least a quarter of the width from the left edge.
-    pub(crate) fn window(&self, now_us: u64) -> (i64, i64) {
+    pub(crate) fn window(&self, now: ClusterTime) -> (i64, i64) {
         let span_us = self.span_us();
-        let now_us = now_us.cast_signed();
+        let now_us = now.as_signed_micros();
         let to_us = self.at_us.map_or(now_us, |at_us| now_us.min(at_us + span_us / 4 * 3));
         (to_us - span_us, to_us)
     }
 
     /// Moves the cursor by `by_us`. On reaching the present, the timeline follows live data again.
-    pub(crate) fn move_cursor(&mut self, by_us: i64, now_us: u64, oldest_us: i64) {
-        let now_us = now_us.cast_signed();
+    pub(crate) fn move_cursor(&mut self, by_us: i64, now: ClusterTime, oldest_us: i64) {
+        let now_us = now.as_signed_micros();
         let at_us = self.at_us.unwrap_or(now_us).saturating_add(by_us).max(oldest_us);
         self.at_us = (at_us < now_us).then_some(at_us);
     }
 }
 
 pub(crate) fn handle_action(state: &mut State, action: TimelineAction) -> Vec<Effect> {
-    let now_us = state.view.now_us;
-    let oldest_us = state.view.history.journals.events.first().map_or(0, |event| -event.before_start_us.cast_signed());
+    let now = state.view.now;
+    let oldest_us = state.view.history.journals.events.first().map_or(0, position_us);
     let InputMode::Timeline(timeline) = &mut state.mode else { return Vec::new() };
     let span_us = timeline.span_us();
     match action {
-        TimelineAction::Earlier => timeline.move_cursor(-span_us / STEPS, now_us, oldest_us),
-        TimelineAction::Later => timeline.move_cursor(span_us / STEPS, now_us, oldest_us),
-        TimelineAction::PageEarlier => timeline.move_cursor(-span_us / 2, now_us, oldest_us),
-        TimelineAction::PageLater => timeline.move_cursor(span_us / 2, now_us, oldest_us),
+        TimelineAction::Earlier => timeline.move_cursor(-span_us / STEPS, now, oldest_us),
+        TimelineAction::Later => timeline.move_cursor(span_us / STEPS, now, oldest_us),
+        TimelineAction::PageEarlier => timeline.move_cursor(-span_us / 2, now, oldest_us),
+        TimelineAction::PageLater => timeline.move_cursor(span_us / 2, now, oldest_us),
         TimelineAction::ZoomIn => timeline.span = timeline.span.saturating_sub(1),
         TimelineAction::ZoomOut => timeline.span = (timeline.span + 1).min(SPANS.len() - 1),
         TimelineAction::Now => timeline.at_us = None,
@@ -135,18 +137,22 @@ fn replay_at_cursor(state: &mut State) -> Vec<Effect> {
         return warn(state, "only events are available from before this console attached");
     };
     state.mode = InputMode::Browse;
-    vec![Effect::Replay(Seek::At(at_us))]
+    vec![Effect::Replay(Seek::At(ClusterTime::from_micros(at_us)))]
 }
 
 /// Adds a mark at the time under the cursor.
 fn mark(state: &mut State) {
     let InputMode::Timeline(Timeline { at_us, .. }) = state.mode else { return };
-    let at_us = at_us.unwrap_or_else(|| state.view.now_us.cast_signed());
+    let at_us = at_us.unwrap_or_else(|| state.view.now.as_signed_micros());
     if state.panels.timeline.marks.len() == MARKS_MAX {
         state.panels.timeline.marks.remove(0);
     }
     state.panels.timeline.marks.push((state.panels.timeline.marks.last().map_or(1, |(number, _)| number + 1), at_us));
-    let when = if at_us < 0 { String::from("before attaching") } else { clock(at_us.cast_unsigned()) };
+    let when = if at_us < 0 {
+        String::from("before attaching")
+    } else {
+        clock(ClusterTime::from_micros(at_us.cast_unsigned()))
+    };
     toast(state, Tone::Info, format!("marked: {when}"));
 }
 
@@ -164,7 +170,7 @@ fn show_events(state: &mut State) {
 
 pub(crate) fn open(state: &mut State) {
     let has_earlier_events = !state.view.history.journals.events.is_empty();
-    state.mode = InputMode::Timeline(Timeline::opened(state.view.now_us, has_earlier_events));
+    state.mode = InputMode::Timeline(Timeline::opened(state.view.now, has_earlier_events));
 }
 
 /// Adjacent columns that have the same value in one lane (row) of the timeline.
@@ -213,10 +219,10 @@ struct Lanes<'a> {
 
 pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let muted = theme.style(Slot::Muted);
-    let (mut from_us, mut to_us) = timeline.window(state.view.now_us);
+    let (mut from_us, mut to_us) = timeline.window(state.view.now);
     if from_us < 0 && state.view.history.journals.events.is_empty() {
         // Nothing is known of the time before the session, so give it no space.
-        (from_us, to_us) = (0, timeline.span_us().min(state.view.now_us.cast_signed()).max(1));
+        (from_us, to_us) = (0, timeline.span_us().min(state.view.now.as_signed_micros()).max(1));
     }
     let is_whole = to_us - from_us < timeline.span_us();
     let span_name = SPANS.get(timeline.span).filter(|_| !is_whole).map_or("whole session", |(_, name)| *name);
@@ -247,7 +253,7 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
     lanes.notes(&faults, lane("faults", fault_rows, buf), buf);
     let per_second = |cell: &Sample| cell.moment.as_ref()?.per_second.map(f64::from);
     lanes.levels(&cells, per_second, lane("writes/s", 1, buf), buf);
-    let p99_us = |cell: &Sample| cell.moment.as_ref()?.latency.p99_us.map(|us| us as f64);
+    let p99_us = |cell: &Sample| cell.moment.as_ref()?.latency.p99.map(|p99| p99.as_micros() as f64);
     lanes.levels(&cells, p99_us, lane("p99", 1, buf), buf);
     lanes.draw_segments(cells.iter().map(|cell| lanes.verdict(cell)), lane("verdict", 1, buf), buf);
     let spare_rows = content_area.height.saturating_sub(LANES_HEIGHT + 5 + fault_rows);
@@ -295,11 +301,11 @@ impl Lanes<'_> {
         self.before(&mut cells);
         let mut moments = past.samples.iter().chain(&past.current_sample).peekable();
         while let Some(moment) = moments.next() {
-            let next_us = moments.peek().map_or(self.state.view.now_us + 1, |next| next.at_us);
+            let next = moments.peek().map_or(self.state.view.now + ClusterDuration::from_micros(1), |next| next.at);
             // Extend each sample up to the next, but by at most three seconds, so that unobserved
             // periods stay blank.
-            let end_us = next_us.min(moment.at_us + 3_000_000).cast_signed() - 1;
-            let Some((first, last)) = self.range(moment.at_us.cast_signed(), end_us) else { continue };
+            let end_us = next.min(moment.at + ClusterDuration::from_secs(3)).as_signed_micros() - 1;
+            let Some((first, last)) = self.range(moment.at.as_signed_micros(), end_us) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
                 let joined = cell.moment.take().map_or_else(|| *moment, |before| before.merge(moment));
                 cell.moment = Some(joined);
@@ -315,8 +321,8 @@ impl Lanes<'_> {
     /// Narrows `cell` to the time from `from_us` to `to_us`.
     fn during(&self, cell: &Sample, from_us: i64, to_us: i64) -> Sample {
         let Some(moment) = cell.moment else { return cell.clone() };
-        let [from_us, to_us] = [from_us, to_us].map(|us| us.max(0).cast_unsigned());
-        let moment = insight::state_during(&self.state.view, moment, from_us, to_us);
+        let [from, to] = [from_us, to_us].map(|us| ClusterTime::from_micros(us.max(0).cast_unsigned()));
+        let moment = insight::state_during(&self.state.view, moment, from, to);
         Sample { moment: Some(moment), term: moment.term, leader: moment.leader }
     }
 
@@ -337,8 +343,8 @@ impl Lanes<'_> {
             if event.is_last && node_of(&event.event.kind) == leader {
                 leader = None;
             }
-            let from_us = -event.before_start_us.cast_signed();
-            let to_us = events.peek().map_or(0, |next| -next.before_start_us.cast_signed());
+            let from_us = position_us(event);
+            let to_us = events.peek().map_or(0, |next| position_us(next));
             let Some((first, last)) = self.range(from_us, (to_us - 1).max(from_us)) else { continue };
             for cell in cells.iter_mut().take(usize::from(last) + 1).skip(usize::from(first)) {
                 cell.term = term;
@@ -463,12 +469,12 @@ impl Lanes<'_> {
                 ClusterEventKind::RunState { node, run_state: RunState::Halted { .. } } => format!("{node} halted"),
                 _ => return None,
             };
-            let at_us = -event.before_start_us.cast_signed();
+            let at_us = position_us(event);
             Some(Note { from_us: at_us, to_us: Some(at_us), text, slot: Slot::Warn })
         });
         let seen = past.faults.iter().map(|fault| Note {
-            from_us: fault.began_us.cast_signed(),
-            to_us: fault.ended_us.map(u64::cast_signed),
+            from_us: fault.began.as_signed_micros(),
+            to_us: fault.ended.map(ClusterTime::as_signed_micros),
             text: match fault.kind {
                 FaultKind::Freeze(node) => format!("{node} frozen"),
                 _ => fault.text.clone(),
@@ -487,12 +493,12 @@ impl Lanes<'_> {
             slot: Slot::Key,
         });
         let stopped = self.state.view.history.interruptions.iter().map(|one| {
-            let outage = one.outage(self.state.view.now_us);
+            let outage = one.outage(self.state.view.now);
             let text = match &one.logged {
-                Some(logged) => crate::model::narrate::describe_leaderless(logged.at_least_us),
-                None => format!("waited {}", duration(outage.duration_us)),
+                Some(logged) => crate::model::narrate::describe_leaderless(logged.at_least),
+                None => format!("waited {}", duration(outage.duration)),
             };
-            let from_us = one.began_us.cast_signed();
+            let from_us = one.began.as_signed_micros();
             Note { from_us, to_us: Some(from_us), text, slot: Slot::Bad }
         });
         let mut notes: Vec<_> = marked.chain(stopped).collect();
@@ -503,7 +509,7 @@ impl Lanes<'_> {
     /// Draws the time axis, labeled relative to the present.
     fn axis(&self, content_area: Rect, buf: &mut Buffer) {
         let muted = self.theme.style(Slot::Muted);
-        let now_us = self.state.view.now_us.cast_signed();
+        let now_us = self.state.view.now.as_signed_micros();
         let parts = if self.columns >= 60 { 5 } else { 2 };
         for part in 0..=parts {
             let at_us = self.from_us + (self.to_us - self.from_us) / parts * part;
@@ -526,17 +532,21 @@ impl Lanes<'_> {
         let muted = self.theme.style(Slot::Muted);
         let text = self.theme.style(Slot::Text);
         let when = match u64::try_from(at_us) {
-            Ok(at_us) => clock(at_us),
+            Ok(at_us) => clock(ClusterTime::from_micros(at_us)),
             Err(_) => format!("{} before attaching", duration(at_us.unsigned_abs())),
         };
-        let now_us = self.state.view.now_us.cast_signed();
-        let unix_us = match u64::try_from(at_us) {
-            Ok(at_us) => self.state.view.unix_us_at(at_us),
-            Err(_) => self.state.view.unix_us_at(0).map(|began_us| began_us.saturating_add_signed(at_us)),
+        let now_us = self.state.view.now.as_signed_micros();
+        let unix_time = match u64::try_from(at_us) {
+            Ok(at_us) => self.state.view.unix_time_at(ClusterTime::from_micros(at_us)),
+            Err(_) => self
+                .state
+                .view
+                .unix_time_at(ClusterTime::ZERO)
+                .map(|began| began.saturating_sub(Duration::from_micros(at_us.unsigned_abs()))),
         };
         let mut line: Vec<Span> =
             vec![span(if is_now { String::from("now") } else { when }, self.theme.style(Slot::Key))];
-        line.extend(unix_us.map(|us| span(format!("  {}", utc(Duration::from_micros(us))), muted)));
+        line.extend(unix_time.map(|at| span(format!("  {}", utc(at.since_start())), muted)));
         if let Some(cell) = cell.filter(|cell| cell.term.is_some()) {
             let leads = cell.leader.map_or_else(|| String::from("no leader"), |leader| format!("{leader} leads"));
             line.push(span(format!("  {leads} term {}", or_dash(cell.term)), text));
@@ -544,7 +554,7 @@ impl Lanes<'_> {
         if let Some(moment) = cell.and_then(|cell| cell.moment.as_ref()) {
             let written = moment.per_second.filter(|per_second| *per_second > 0.0);
             let written = written.map_or_else(String::new, |per_second| format!(" {}/s", rate(per_second)));
-            let p99 = moment.latency.p99_us.map_or_else(String::new, |us| format!(" p99 {}", duration(us)));
+            let p99 = moment.latency.p99.map_or_else(String::new, |us| format!(" p99 {}", duration(us)));
             let waits = moment.writes == VerdictKind::Slow && moment.leader.is_none();
             line.push(span(
                 format!("  writes {}{written}{p99}", if waits { "wait" } else { moment.writes.name() }),
@@ -571,4 +581,9 @@ const fn node_of(what: &ClusterEventKind) -> Option<NodeId> {
         | ClusterEventKind::Note { node, .. } => Some(*node),
         _ => None,
     }
+}
+
+/// Returns the place of a journal event on the timeline, which is negative.
+fn position_us(event: &EarlierEvent) -> i64 {
+    -event.distance().as_micros().cast_signed()
 }

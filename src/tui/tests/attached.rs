@@ -1,5 +1,7 @@
 //! Tests of attached clusters: missing data, arming and confirmation dialogs.
 
+use std::time::Duration;
+
 use super::snapshot;
 use crate::engine::attach::CAPABILITIES;
 use crate::model::ConnectFailure;
@@ -16,6 +18,7 @@ use crate::tui::panels::dialog::Dialog;
 use crate::tui::state::InputMode;
 use crate::tui::theme::Depth;
 use crate::tui::theme::Slot;
+use crate::util::time::{ClusterTime, RealTime};
 
 const SIZES: [(u16, u16); 3] = [(80, 24), (120, 40), (200, 60)];
 const THEMES: [(&str, &str, Depth); 2] = [("light", "light", Depth::True), ("mono", "default", Depth::Mono)];
@@ -26,8 +29,11 @@ fn n(number: u64) -> Target {
 
 fn operate() -> ClusterView {
     let mut view = views::drill();
-    view.session.mode =
-        SessionMode::Armed { access: Access::Operator, remaining_us: 872_000_000, reason: String::from("new key") };
+    view.session.mode = SessionMode::Armed {
+        access: Access::Operator,
+        remaining: Duration::from_secs(872),
+        reason: String::from("new key"),
+    };
     view
 }
 
@@ -53,7 +59,8 @@ fn stale_leader_is_not_counted_as_second_leader() {
     let both = |view: &ClusterView| Screen::new(80, 24, view.clone()).shows(&["2 LEADERS"]);
     view.nodes[0] = old;
     assert!(both(&view), "a leader with a recent report is counted");
-    view.nodes[0].connection.as_mut().expect("an attached node should have connection data").age_us = Some(5_000_000);
+    view.nodes[0].connection.as_mut().expect("an attached node should have connection data").age =
+        Some(Duration::from_secs(5));
     assert!(!both(&view) && Screen::new(80, 24, view).shows(&["n3 leads term 7"]));
 }
 
@@ -142,7 +149,7 @@ fn arming_and_fault_countdowns_keep_running_without_cluster_updates() {
 fn down_unreachable_stale_and_paused_nodes_look_different() {
     for (width, height) in SIZES {
         let mut view = views::partly_unreachable();
-        view.nodes[0].run_state = RunState::Crashed { at_us: view.real_us - 12_400_000 };
+        view.nodes[0].run_state = RunState::Crashed { at: view.real_now.saturating_sub(Duration::from_millis(12_400)) };
         let mut screen = Screen::new(width, height, view);
         assert!(screen.shows(&["n1 ✗ DOWN 12s"]), "{}", screen.text());
         assert!(screen.shows(&["n2 ○ stale 3s"]));
@@ -198,7 +205,7 @@ fn refused_key_opens_the_arming_form_at_its_level_and_then_continues() {
         screen.keys(keys).keys("<enter>");
         assert!(screen.shows(&["enter a reason"]) && screen.take_requests().is_empty(), "{}", screen.text());
         screen.keys("practice<enter>");
-        let arm = Operation::Arm { access, duration_us: 15 * 60_000_000, reason: "practice".into() };
+        let arm = Operation::Arm { access, duration: Duration::from_secs(900), reason: "practice".into() };
         assert_eq!(screen.take_requests(), [arm]);
         screen.view(view);
         assert!(matches!(screen.state.mode, InputMode::Browse), "the nodes have not accepted it yet");
@@ -259,7 +266,7 @@ fn arm_dialog_validates_reason_and_duration() {
     screen.keys("a new key<enter>");
     let arm = |access, minutes: u64, reason: &str| Operation::Arm {
         access,
-        duration_us: minutes * 60_000_000,
+        duration: Duration::from_micros(minutes * 60_000_000),
         reason: String::from(reason),
     };
     assert_eq!(screen.take_requests(), [arm(Access::Operator, 15, "a new key")]);
@@ -354,7 +361,7 @@ fn pause_key_pauses_or_resumes_only_reachable_nodes() {
     view.session.hosting = Hosting::Processes;
     view.nodes[1].run_state = RunState::Paused;
     let reason = String::from("timed out");
-    view.nodes[2].run_state = RunState::Unreachable { since_us: 0, reason };
+    view.nodes[2].run_state = RunState::Unreachable { since: RealTime::ZERO, reason };
     let mut screen = Screen::new(160, 24, view);
     assert!(screen.shows(&["P freeze"]), "{}", screen.text());
     screen.keys("1P2P3P");
@@ -375,7 +382,7 @@ fn crashing_leader_requires_typing_its_name() {
     assert_eq!(screen.take_requests(), [], "the key that opened it does not confirm");
     assert!(screen.shows(&["type n3 to confirm, or press Esc"]), "{}", screen.text());
     screen.keys("<ctrl-u>n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration_us: 60_000_000 }]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_secs(60) }]);
 }
 
 #[test]
@@ -403,7 +410,7 @@ fn confirmation_dialog_ignores_keys_for_200_ms_after_opening() {
     assert_eq!(confirm.typed.value(), "");
     screen.tick(5_200);
     screen.keys("n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration_us: 60_000_000 }]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_secs(60) }]);
 }
 
 #[test]
@@ -439,7 +446,8 @@ fn losing_quorum_requires_typing_cluster_name() {
     }
     let mut view = views::drill();
     for place in [0, 1] {
-        view.nodes[place].run_state = RunState::Unreachable { since_us: 0, reason: String::from("timed out") };
+        view.nodes[place].run_state =
+            RunState::Unreachable { since: RealTime::ZERO, reason: String::from("timed out") };
     }
     let mut screen = Screen::new(80, 24, view);
     screen.keys("5c");
@@ -451,7 +459,8 @@ fn losing_quorum_requires_typing_cluster_name() {
 fn forced_membership_change_requires_cluster_name() {
     let mut view = operate();
     for place in [0, 1] {
-        view.nodes[place].run_state = RunState::Unreachable { since_us: 0, reason: String::from("timed out") };
+        view.nodes[place].run_state =
+            RunState::Unreachable { since: RealTime::ZERO, reason: String::from("timed out") };
     }
     let mut screen = Screen::new(80, 24, view);
     screen.keys(":member force remove n5<enter>");
@@ -538,7 +547,7 @@ fn confirmation_is_cancelled_if_impact_changes() {
     view.nodes.reverse();
     screen.view(view);
     screen.keys("n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration_us: 60_000_000 }]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_secs(60) }]);
 
     let mut screen = armed("3c");
     let mut view = views::drill();
@@ -606,13 +615,17 @@ fn node_recovery_is_logged_as_event() {
     let mut screen = Screen::new(120, 40, views::partly_unreachable());
     let reason = String::from("connection refused");
     for (number, incarnation) in [
-        (1, RunState::Unreachable { since_us: 0, reason }),
+        (1, RunState::Unreachable { since: RealTime::ZERO, reason }),
         (2, RunState::Running),
         (3, RunState::Paused),
         (4, RunState::Running),
     ] {
         let kind = ClusterEventKind::RunState { node: NodeId(5), run_state: incarnation };
-        screen.observe(Observation::Event(std::sync::Arc::new(ClusterEvent { number, at_us: number, kind })));
+        screen.observe(Observation::Event(std::sync::Arc::new(ClusterEvent {
+            number,
+            at: ClusterTime::from_micros(number),
+            kind,
+        })));
     }
     let reported: Vec<&str> = screen.state.events.lines.iter().map(|line| line.text.as_str()).collect();
     assert_eq!(reported.len(), 4, "{reported:?}");
@@ -684,7 +697,10 @@ fn arm_dialog_redirects_text_typed_in_access_field_to_reason_field() {
     let mut screen = Screen::new(80, 24, views::attached());
     screen.keys("Aadd a key<enter>");
     let reason = String::from("add a key");
-    assert_eq!(screen.take_requests(), [Operation::Arm { access: Access::Operator, duration_us: 900_000_000, reason }]);
+    assert_eq!(
+        screen.take_requests(),
+        [Operation::Arm { access: Access::Operator, duration: Duration::from_secs(900), reason }]
+    );
     screen.keys("Ahealth<enter>");
     assert!(
         matches!(&screen.take_requests()[..], [Operation::Arm { reason, .. }] if reason == "health"),
@@ -711,13 +727,13 @@ fn screen_layout_does_not_shift_when_round_trip_time_grows() {
     let rows = |us| {
         let mut view = views::attached();
         for node in &mut view.nodes {
-            node.connection.as_mut().expect("an attached node should have connection data").round_trip_us = Some(us);
+            node.connection.as_mut().expect("an attached node should have connection data").round_trip = Some(us);
         }
         view.session.hosting = Hosting::Processes;
         let rendered = Screen::new(120, 40, view).text();
         rendered.lines().position(|line| line.contains("program ")).unwrap_or_else(|| panic!("{rendered}"))
     };
-    assert_eq!(rows(900), rows(123_456));
+    assert_eq!(rows(Duration::from_micros(900)), rows(Duration::from_micros(123_456)));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of the charts and the problem pane of an attached dashboard.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::insight::HistoryTracker;
 use crate::insight::group_list::{GroupHealth, GroupList, GroupState};
@@ -14,6 +15,7 @@ use crate::support::views;
 use crate::tui::panels::groups;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 const SECOND: u64 = 1_000_000;
 
@@ -21,18 +23,22 @@ const SECOND: u64 = 1_000_000;
 /// sync at 10 s, a new term begins at 30 s, and n1 is down from 40 s on.
 fn view_at(second: u64) -> ClusterView {
     let mut view = views::attached();
-    view.now_us = second * SECOND;
+    view.now = ClusterTime::from_micros(second * SECOND);
     for node in &mut view.nodes {
         node.term = Some(Term(if second < 30 { 7 } else { 8 }));
         node.commit = Some(Index(40 * second));
         node.applied = node.commit;
-        node.vitals.sync.p99_us = Some(if (node.id, second) == (NodeId(2), 10) { 400_000 } else { 2_000 });
+        node.vitals.sync.p99 = Some(if (node.id, second) == (NodeId(2), 10) {
+            Duration::from_millis(400)
+        } else {
+            Duration::from_millis(2)
+        });
         node.vitals.database =
             Some(DatabaseSize { bytes: 1 << 29, in_use_bytes: None, quota_bytes: Some(2 << 30), growth: None });
         node.vitals.figures.insert(Figure::LeaderContact, 30_000.0);
     }
     if second >= 40 {
-        view.nodes[0].run_state = RunState::Crashed { at_us: 0 };
+        view.nodes[0].run_state = RunState::Crashed { at: RealTime::ZERO };
     }
     view
 }
@@ -95,12 +101,12 @@ fn layout_changes_at_most_every_five_seconds_and_never_shrinks_during_an_inciden
     let mut before = screen.state.areas();
     for second in 4..90 {
         let mut view = view_at(second % 40);
-        view.now_us = second * SECOND;
+        view.now = ClusterTime::from_micros(second * SECOND);
         // n1 fails and returns every other second. Then it stays down, while n2 does the same.
         let is_odd = second % 2 == 1;
         let down = if second < 40 { [is_odd, false] } else { [true, is_odd] };
         for (node, _) in view.nodes.iter_mut().zip(down).filter(|(_, is_down)| *is_down) {
-            node.run_state = RunState::Crashed { at_us: 0 };
+            node.run_state = RunState::Crashed { at: RealTime::ZERO };
         }
         history.record_view(&mut view);
         screen.view(view);
@@ -137,7 +143,7 @@ fn chart_of_the_resource_at_fault_comes_first() {
 fn lag_beside_the_chart_is_that_of_the_table() {
     let mut screen = watch(120, 60, 20);
     let mut view = view_at(20);
-    view.now_us += SECOND / 2;
+    view.now += ClusterDuration::from_micros(SECOND / 2);
     view.nodes[1].applied = Some(Index(40 * 20 - 35));
     screen.view(view);
     screen.keys("<shift-tab>z");
@@ -160,7 +166,14 @@ fn election_is_marked_at_its_time() {
 #[test]
 fn stopped_node_has_no_samples_and_is_named_as_the_cause() {
     let screen = watch(80, 24, 45);
-    let sample = screen.state.panels.charts.trends.between(45 * SECOND, u64::MAX).next().unwrap();
+    let sample = screen
+        .state
+        .panels
+        .charts
+        .trends
+        .between(ClusterTime::from_micros(45 * SECOND), ClusterTime::MAX)
+        .next()
+        .unwrap();
     assert_eq!(Metric::ALL.map(|metric| sample.value(NodeId(1), metric)), [None; 12]);
     assert_eq!(sample.value(NodeId(2), Metric::Commits), Some(40.0));
     assert!(screen.shows(&["cause", "n1 is down"]) && screen.shows(&["next", "n1"]), "{}", screen.text());
@@ -175,7 +188,7 @@ fn replay_draws_the_charts_as_they_were_at_that_time() {
     let mut replay = Replay::from_recording(recorder.recording(), Grammar::default());
     for second in [5, 35, 55] {
         let mut screen = Screen::new(120, 40, view_at(0));
-        replay.seek(Seek::At(second * SECOND));
+        replay.seek(Seek::At(ClusterTime::from_micros(second * SECOND)));
         replay.show(&mut screen.state);
         assert_eq!(!titles(&screen).is_empty(), second > 5, "{}", screen.text());
         assert_eq!(chart_rows(&screen), chart_rows(&watch(120, 40, second)));

@@ -3,6 +3,7 @@
 use crate::model::{ClusterView, Hosting, RunState};
 use crate::support::screen::Screen;
 use crate::support::views;
+use crate::util::time::RealTime;
 
 fn header(view: ClusterView) -> String {
     Screen::new(160, 40, view).text().lines().next().unwrap_or_default().to_owned()
@@ -11,7 +12,7 @@ fn header(view: ClusterView) -> String {
 fn without_majority() -> ClusterView {
     let mut view = views::healthy(5);
     for node in &mut view.nodes[..3] {
-        node.run_state = RunState::Crashed { at_us: 0 };
+        node.run_state = RunState::Crashed { at: RealTime::ZERO };
     }
     view
 }

@@ -11,15 +11,23 @@ use crate::tui::panels::diagram::link::Link;
 use crate::tui::panels::diagram::placement::{Placement, node_area, place_nodes};
 use crate::tui::theme::Depth;
 use crate::tui::view;
+use crate::util::time::{ClusterTime, RealTime};
 
 const N1: NodeId = NodeId(1);
 const N3: NodeId = NodeId(3);
 
 /// Returns a message sent at `sent_ms` of cluster time, which takes 20 ms if it arrives.
 fn message(to: u64, kind: MessageKind, sent_ms: u64, arrives: bool) -> SentMessage {
-    let sent_us = sent_ms * 1_000;
+    let sent_at = sent_ms * 1_000;
     let index = (kind == MessageKind::AppendEntries).then_some(Index(17));
-    SentMessage { to: NodeId(to), kind, is_success: None, index, sent_us, due_us: arrives.then_some(sent_us + 20_000) }
+    SentMessage {
+        to: NodeId(to),
+        kind,
+        is_success: None,
+        index,
+        sent_at: ClusterTime::from_micros(sent_at),
+        due_at: arrives.then_some(ClusterTime::from_micros(sent_at + 20_000)),
+    }
 }
 
 fn slowed(nodes: u64) -> ClusterView {
@@ -148,7 +156,7 @@ fn message_label_stays_in_place_when_animation_is_off() {
 fn both_majorities_are_shown_while_voters_change() {
     let mut view = views::replacing(true);
     for node in &mut view.nodes[..2] {
-        node.run_state = RunState::Crashed { at_us: 0 };
+        node.run_state = RunState::Crashed { at: RealTime::ZERO };
     }
     let mut screen = Screen::new(80, 24, view);
     assert!(screen.keys("gc").shows(&["✗ before 2/4 up, needs 3", "✓ after 3/4 up, needs 3"]), "{}", screen.text());
@@ -157,7 +165,7 @@ fn both_majorities_are_shown_while_voters_change() {
 /// 200 nodes: n63 is down, and n88 lags.
 fn two_hundred() -> ClusterView {
     let mut view = views::healthy(200);
-    view.nodes[62].run_state = RunState::Crashed { at_us: 0 };
+    view.nodes[62].run_state = RunState::Crashed { at: RealTime::ZERO };
     views::change(&mut view.nodes[87], |own| own.status.applied = Index(11));
     view
 }
@@ -231,13 +239,13 @@ fn link_with_two_messages_in_flight_shows_only_the_newest() {
 
 #[test]
 fn idle_cluster_redraws_header_every_second_and_full_screen_every_fifth() {
-    let mut idle = ClusterView { pace: Pace::REAL, now_us: 0, ..views::healthy(3) };
+    let mut idle = ClusterView { pace: Pace::REAL, now: ClusterTime::ZERO, ..views::healthy(3) };
     idle.nodes.iter_mut().for_each(|node| views::change(node, |own| own.metrics.applied_per_second = 0.0));
     let mut screen = Screen::new(120, 40, idle.clone());
     for second in 1..=5 {
         let last = screen.buffer();
         screen.state.display.mark_drawn();
-        screen.view(ClusterView { now_us: second * 1_000_000, ..idle.clone() });
+        screen.view(ClusterView { now: ClusterTime::from_micros(second * 1_000_000), ..idle.clone() });
         assert_eq!((screen.state.display.is_header_dirty(), screen.state.display.is_dirty()), (true, second == 5));
         let mut drawn = ratatui::buffer::Buffer::empty(last.area);
         view::draw_header(&screen.state, &screen.theme, &last, &mut drawn);

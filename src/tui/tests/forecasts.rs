@@ -6,6 +6,7 @@ use crate::insight::{evaluate_forecast, forecast};
 use crate::model::{ForecastLog, ForecastScore, ObservedOutcome, PastForecast, grammar};
 use crate::support::screen::Screen;
 use crate::support::views::healthy;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 #[test]
 fn forecast_page_lists_results_and_enter_shows_details_of_wrong_one() {
@@ -14,8 +15,8 @@ fn forecast_page_lists_results_and_enter_shows_details_of_wrong_one() {
         let forecast = forecast(&view, &grammar::parse(line).expect("the operation should parse"))
             .expect("the fault should have a forecast");
         let leader = forecast.leader.filter(|_| commits);
-        let judged = evaluate_forecast(&forecast, ObservedOutcome { leader, commits, waited_us: 0 });
-        PastForecast { number, at_us: number * 1_000_000, forecast, result: Some(judged) }
+        let judged = evaluate_forecast(&forecast, ObservedOutcome { leader, commits, waited: ClusterDuration::ZERO });
+        PastForecast { number, at: ClusterTime::from_micros(number * 1_000_000), forecast, result: Some(judged) }
     };
     let forecasts = vec![past(1, "crash n1", true), past(2, "crash n2", false), past(3, "isolate n4", true)];
     let score = ForecastScore { correct: 2, wrong: 1, ..ForecastScore::default() };

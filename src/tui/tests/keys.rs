@@ -244,7 +244,7 @@ fn clock_keys_pause_and_change_pace() {
 fn load_key_starts_load_when_none_runs_and_stops_it_otherwise() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.keys("a<enter>a50<enter>");
-    let load = |per_second| Operation::Load { per_second, duration_us: None };
+    let load = |per_second| Operation::Load { per_second, duration: None };
     assert_eq!(screen.take_requests(), [load(20), load(50)]);
     screen.view(views::busy());
     screen.keys("a");

@@ -5,6 +5,7 @@ use crate::model::{ClusterView, Hosting, MemberOperation, Operation, RunState, S
 use crate::raft::NodeId;
 use crate::support::screen::Screen;
 use crate::support::views;
+use crate::util::time::RealTime;
 
 #[test]
 fn learner_and_joint_screens_match_snapshots() {
@@ -57,7 +58,7 @@ fn editor_sends_same_operation_as_typed_command() {
 #[test]
 fn editor_rejects_invalid_or_unsafe_changes() {
     let mut weak = views::healthy(3);
-    weak.nodes[0].run_state = RunState::Crashed { at_us: 0 };
+    weak.nodes[0].run_state = RunState::Crashed { at: RealTime::ZERO };
     for (view, script, says) in [
         (views::healthy(5), "M<enter>", "nothing would change"),
         (views::healthy(5), "M1x2x<enter>", "make one change"),

@@ -1,6 +1,7 @@
 //! Tests of menus, completion, search and copied commands.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::snapshot;
 use crate::engine::EngineOptions;
@@ -12,6 +13,7 @@ use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::effect::{ClipboardContent, Effect};
 use crate::tui::panels::prompt::candidates;
+use crate::util::time::RealTime;
 
 fn console() -> Screen {
     Screen::new(80, 24, views::healthy(5)).with_sample_events()
@@ -181,10 +183,11 @@ fn copied_step_is_the_first_one_and_never_the_removal_of_a_member() {
     view.session.hosting = Hosting::Attached;
     view.engine = Arc::new(crate::engine::etcd::ENGINE.configure(EngineOptions::default()).info);
     views::change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 500);
-    view.nodes[0].run_state = RunState::Unreachable { since_us: 1, reason: "connection refused".into() };
+    view.nodes[0].run_state =
+        RunState::Unreachable { since: RealTime::from_micros(1), reason: "connection refused".into() };
     view.nodes[0].connection = Some(ConnectionInfo {
         failure: Some(ConnectFailure::Refused),
-        age_us: Some(9_000_000),
+        age: Some(Duration::from_secs(9)),
         ..ConnectionInfo::default()
     });
     let mut screen = Screen::new(120, 40, view);

@@ -9,6 +9,7 @@ use crate::tui::event::{Mouse, MouseAction, UiEvent};
 use crate::tui::input::InputParser;
 use crate::tui::layout;
 use crate::tui::state::InputMode;
+use crate::util::time::RealTime;
 
 fn mouse(screen: &mut Screen, (column, row): (u16, u16), action: MouseAction) {
     screen.event(UiEvent::Mouse(Mouse { column, row, action }));
@@ -131,7 +132,7 @@ fn undo_reverts_newest_active_fault() {
     run_command(&mut screen, "delay n1 20ms");
     run_command(&mut screen, "pause n2");
     view.nodes.iter_mut().find(|node| node.id == leader).expect("the leader should be a member").run_state =
-        RunState::Crashed { at_us: 0 };
+        RunState::Crashed { at: RealTime::ZERO };
     screen.view(view.clone());
     // n2 is not paused in this view, so there is no pause to undo. The first undo heals the delay,
     // and the second restarts the crashed former leader.

@@ -7,6 +7,7 @@ use crate::support::views::{busy, change, healthy};
 use crate::tui::filters;
 use crate::tui::panels::nodes::{NodeOrder, sorted_nodes, visible_nodes};
 use crate::tui::state::InputMode;
+use crate::util::time::RealTime;
 
 fn ids(screen: &Screen) -> Vec<u64> {
     sorted_nodes(&screen.state).iter().map(|node| node.id.0).collect()
@@ -17,7 +18,7 @@ fn troubled() -> ClusterView {
     let mut view = healthy(5);
     change(&mut view.nodes[1], |own| own.status.applied.0 -= 9);
     view.nodes[1].applied = view.nodes[1].status().map(|status| status.applied);
-    view.nodes[4].run_state = RunState::Crashed { at_us: 0 };
+    view.nodes[4].run_state = RunState::Crashed { at: RealTime::ZERO };
     view
 }
 

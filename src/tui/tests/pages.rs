@@ -12,6 +12,7 @@ use crate::support::views;
 use crate::tui::elements::Pane;
 use crate::tui::panels::log::LogScroll;
 use crate::tui::theme::Depth;
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 /// Returns a cluster with a one-way cut, a delay, a lossy link, and a link that is broken without
 /// an injected fault.
@@ -128,7 +129,7 @@ fn clients_page_shows_unknown_outcome_as_open_bar() {
     let unknown = Answer::Client {
         outcome: ClientOutcome::Unknown { reason: "the leader failed".into() },
         node: None,
-        elapsed_us: 400_000,
+        elapsed: ClusterDuration::from_millis(400),
     };
     let answers = [views::applied_answer(b"OK", 31_000), unknown, views::value_answer(b"1", 900_000)];
     for (id, answer) in (1..).zip(answers) {
@@ -181,7 +182,7 @@ fn help_finds_operations_symbols_and_terms() {
 #[test]
 fn heal_answer_lists_nodes_that_are_still_stopped() {
     let mut view = views::healthy(5);
-    view.nodes[4].run_state = RunState::Crashed { at_us: 1 };
+    view.nodes[4].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
     view.nodes[3].run_state = RunState::Halted { reason: String::from("the disk failed: replace it") };
     let mut screen = Screen::new(120, 40, view);
     screen.keys("H");
@@ -231,10 +232,10 @@ fn entry_page_shows_when_each_node_persisted_it() {
     let leader = view.leader().expect("the cluster should have a leader").id;
     let end = view.leader().and_then(|leader| leader.last).expect("the leader should have a log").index.0;
     let mut screen = Screen::new(120, 40, view.clone());
-    let mut report = |view: &mut ClusterView, at_us: u64, last: u64, durable: u64, matched: u64| {
-        view.now_us = at_us;
+    let mut report = |view: &mut ClusterView, at: ClusterTime, last: u64, durable: u64, matched: u64| {
+        view.now = at;
         let node = view.nodes.iter_mut().find(|node| node.id == leader).expect("the leader should be a member");
-        node.reported_us = at_us;
+        node.reported_at = at;
         views::change(node, |own| {
             own.status.last.index = Index(last);
             own.status.durable = Index(durable);
@@ -244,9 +245,9 @@ fn entry_page_shows_when_each_node_persisted_it() {
         });
         screen.view(view.clone());
     };
-    report(&mut view, 61_000_000, end + 1, end, end);
-    report(&mut view, 61_100_000, end + 1, end + 1, end);
-    report(&mut view, 61_200_000, end + 1, end + 1, end + 1);
+    report(&mut view, ClusterTime::from_secs(61), end + 1, end, end);
+    report(&mut view, ClusterTime::from_millis(61_100), end + 1, end + 1, end);
+    report(&mut view, ClusterTime::from_millis(61_200), end + 1, end + 1, end + 1);
     screen.state.panels.log.set_cursor(Some(Index(end + 1)));
     screen.keys("<tab><enter>");
     let rendered = screen.text();

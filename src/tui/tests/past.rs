@@ -5,16 +5,17 @@ use crate::model::journal::{JournalEntry, JournalPart};
 use crate::model::{ActiveFault, ClusterEventKind, ClusterView, RunState};
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};
 use crate::support::views::{change, election, healthy};
+use crate::util::time::{ClusterTime, RealTime, UnixTime};
 
 /// The time of day when the session began.
-pub(super) const START_UNIX_US: u64 = 1_797_951_600_000_000;
+pub(super) const START_UNIX: UnixTime = UnixTime::from_secs(1_797_951_600);
 
 const SECOND: u64 = 1_000_000;
 
 /// Returns the journal of n1, which led for a minute and shut down before the session began.
 pub(super) fn journal() -> JournalPart {
     let entry = |before_s: u64, last: bool, event: ClusterEventKind| JournalEntry {
-        unix_us: START_UNIX_US - before_s * SECOND,
+        unix_us: START_UNIX.as_micros() - before_s * SECOND,
         at_us: 0,
         is_last: last,
         kind: event,
@@ -23,7 +24,7 @@ pub(super) fn journal() -> JournalPart {
         |kind| ClusterEventKind::Node { node: NodeId(1), event: Event { term: Term(6), cause: Cause::Tick, kind } };
     let ends = ClusterEventKind::Note { node: NodeId(1), note: "it is shutting down on request".into() };
     JournalPart {
-        now_unix_us: START_UNIX_US,
+        now_unix_us: START_UNIX.as_micros(),
         entries: vec![
             entry(90, false, node(EventKind::BecameCandidate)),
             entry(89, false, node(EventKind::BecameLeader)),
@@ -38,7 +39,7 @@ pub(super) fn journal() -> JournalPart {
 /// 180 s to 220 s, and n2's disk has been slow since 280 s.
 pub(super) fn view_with_history() -> ClusterView {
     let mut history = HistoryTracker::default();
-    history.add_journal(NodeId(1), journal(), START_UNIX_US, START_UNIX_US);
+    history.add_journal(NodeId(1), journal(), START_UNIX, START_UNIX);
     let fault = |text: &str| ActiveFault { text: text.into(), ..ActiveFault::default() };
     let mut last = healthy(5);
     for half in 0..=600_u64 {
@@ -54,7 +55,7 @@ pub(super) fn view_with_history() -> ClusterView {
             });
         }
         if (100..140).contains(&at_s) {
-            view.nodes[0].run_state = RunState::Crashed { at_us: 0 };
+            view.nodes[0].run_state = RunState::Crashed { at: RealTime::ZERO };
         }
         if (180..220).contains(&at_s) {
             view.faults.push(fault("delay n3>n5 80ms"));
@@ -62,9 +63,9 @@ pub(super) fn view_with_history() -> ClusterView {
         if at_s >= 280 {
             view.faults.push(fault("slow-disk n2 200ms"));
         }
-        view.now_us = half * SECOND / 2;
-        view.real_us = view.now_us;
-        view.unix_us = START_UNIX_US + view.now_us;
+        view.now = ClusterTime::from_micros(half * SECOND / 2);
+        view.real_now = RealTime::from_micros(view.now.as_micros());
+        view.unix_time = START_UNIX + view.real_now.since_start();
         view.pace = crate::model::Pace::REAL;
         history.record_view(&mut view);
         last = view;

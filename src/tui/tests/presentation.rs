@@ -7,6 +7,7 @@ use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::effect::Effect;
 use crate::tui::panels::presentation::Presentation;
+use crate::util::time::RealTime;
 
 const SCENE: &str = r#"[scene]
 title = "Lose the leader"
@@ -53,7 +54,7 @@ fn after_the_crash() -> ClusterView {
         node.term = Some(Term(8));
         node.role = Some(if node.id == NodeId(4) { Role::Leader } else { Role::Follower });
     }
-    view.nodes[2].run_state = RunState::Crashed { at_us: 0 };
+    view.nodes[2].run_state = RunState::Crashed { at: RealTime::ZERO };
     view
 }
 

@@ -1,5 +1,7 @@
 //! Tests of the preview dialog for single-key faults on attached clusters.
 
+use std::time::Duration;
+
 use crate::model::{LinkRule, LinkState, Links, Operation, RunState, Target};
 use crate::raft::NodeId;
 use crate::support::screen::Screen;
@@ -7,6 +9,7 @@ use crate::support::views;
 use crate::tui::event::UiEvent;
 use crate::tui::panels::dialog::Dialog;
 use crate::tui::state::InputMode;
+use crate::util::time::RealTime;
 
 fn n(number: u64) -> Target {
     Target::Node(NodeId(number))
@@ -26,7 +29,7 @@ fn fault_key_shows_preview_until_enter() {
     for (keys, operation, words) in [
         (
             "1c",
-            Operation::CrashFor { target: n(1), duration_us: 60_000_000 },
+            Operation::CrashFor { target: n(1), duration: Duration::from_secs(60) },
             ["crash n1", "1 of 5 nodes", "restarted (r)"],
         ),
         ("2i", Operation::Isolate(n(2)), ["isolate n2", "n2: 8 links", "until it is healed (H)"]),
@@ -61,7 +64,7 @@ fn fault_key_shows_preview_until_enter() {
     assert!(screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Dialog(_)), "too soon");
     screen.tick(5_200);
     screen.keys("<enter>");
-    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(1), duration_us: 60_000_000 }]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(1), duration: Duration::from_secs(60) }]);
 }
 
 #[test]
@@ -70,7 +73,7 @@ fn preview_forecast_updates_with_cluster() {
     assert!(screen.shows(&["writes continue"]), "{}", screen.text());
     let mut view = views::drill();
     for place in [1, 3] {
-        view.nodes[place].run_state = RunState::Crashed { at_us: 0 };
+        view.nodes[place].run_state = RunState::Crashed { at: RealTime::ZERO };
     }
     screen.view(view);
     assert!(!screen.shows(&["writes continue"]), "only two of five would be left:\n{}", screen.text());
@@ -94,7 +97,7 @@ fn previewed_fault_is_cancelled_if_cluster_changes() {
     let mut view = views::drill();
     let cut = |to| LinkState { links: Links::Between(NodeId(2), NodeId(to)), rule: LinkRule::Cut { kind: None } };
     view.links = [1, 3, 4, 5].map(cut).to_vec();
-    view.nodes[3].run_state = RunState::Crashed { at_us: 0 };
+    view.nodes[3].run_state = RunState::Crashed { at: RealTime::ZERO };
     view.nodes[3].set_waiting(true);
     let mut screen = Screen::new(80, 24, view);
     screen.keys("2irH");

@@ -7,6 +7,7 @@ use crate::tui::elements::Pane;
 use crate::tui::panels::timeline::Timeline;
 use crate::tui::state::InputMode;
 use crate::tui::theme::Depth;
+use crate::util::time::ClusterTime;
 
 fn opened(width: u16, height: u16, keys: &str) -> Screen {
     let mut screen = Screen::new(width, height, view_with_history());
@@ -62,9 +63,9 @@ fn timeline_keys_move_cursor_set_marks_and_jump_to_events() {
     assert_eq!(screen.state.panels.timeline.marks(), [(1, 289_000_000), (2, 290_000_000)]);
     assert!(screen.shows(&["marks", "m1"]), "{}", screen.text());
     screen.keys("--<pgup>");
-    let (from_us, to_us) = timeline(&screen).window(300_000_000);
-    let at_us = timeline(&screen).at_us.expect("the cursor should be set");
-    assert!(from_us <= at_us && at_us <= to_us && to_us - from_us == 900_000_000, "{from_us} {at_us} {to_us}");
+    let (from, to) = timeline(&screen).window(ClusterTime::from_secs(300));
+    let at = timeline(&screen).at_us.expect("the cursor should be set");
+    assert!(from <= at && at <= to && to - from == 900_000_000, "{from} {at} {to}");
     assert!(screen.shows(&["before attaching"]), "{}", screen.text());
     screen.keys("<pgup><pgup><pgup>");
     assert_eq!(timeline(&screen).at_us, Some(-90_000_000), "nothing is known of the time before");

@@ -1,6 +1,7 @@
 //! Tests of how cluster events update the state and trigger redraws.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::machine::StateMachine as _;
 use crate::model::grammar::Grammar;
@@ -15,20 +16,21 @@ use crate::tui::command::{line, next_pace, usage};
 use crate::tui::event::UiEvent;
 use crate::tui::event_log::MAX_EVENTS;
 use crate::tui::update::update;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
-fn applied(number: u64, at_us: u64) -> Observation {
+fn applied(number: u64, at: ClusterTime) -> Observation {
     let kind = ClusterEventKind::Applied {
         node: NodeId(3),
         index: Index(number),
         previous_index: Index::ZERO,
         command: format!("SET k{number} v"),
     };
-    Observation::Event(Arc::new(ClusterEvent { number, at_us, kind }))
+    Observation::Event(Arc::new(ClusterEvent { number, at, kind }))
 }
 
 fn fault_event(number: u64, kind: &str) -> Observation {
     let kind = ClusterEventKind::Faults { message: kind.to_owned() };
-    Observation::Event(Arc::new(ClusterEvent { number, at_us: number * 1_000_000, kind }))
+    Observation::Event(Arc::new(ClusterEvent { number, at: ClusterTime::from_micros(number * 1_000_000), kind }))
 }
 
 #[test]
@@ -37,8 +39,8 @@ fn idle_cluster_is_not_redrawn() {
     screen.state.display.mark_drawn();
     let mut later = views::healthy(5);
     later.version += 1;
-    later.real_us += 40_000;
-    later.now_us += 8_000;
+    later.real_now += Duration::from_millis(40);
+    later.now += ClusterDuration::from_millis(8);
     screen.view(later.clone());
     assert!(!screen.state.display.is_dirty(), "nothing that is drawn has changed");
     screen.tick(400);
@@ -64,7 +66,8 @@ fn idle_cluster_is_not_redrawn() {
 #[test]
 fn attached_console_defers_steady_writes_but_not_changes() {
     let view = |at_ms: u64| {
-        let mut view = ClusterView { now_us: at_ms * 1_000, pace: Pace::REAL, ..views::healthy(5) };
+        let mut view =
+            ClusterView { now: ClusterTime::from_micros(at_ms * 1_000), pace: Pace::REAL, ..views::healthy(5) };
         view.session.hosting = Hosting::Attached;
         view.dropped_details = at_ms;
         views::change(&mut view.nodes[2], |report| {
@@ -82,7 +85,7 @@ fn attached_console_defers_steady_writes_but_not_changes() {
     redraws(UiEvent::View(view(0).into()));
     let drawn: Vec<_> = (50..=550).step_by(50).filter(|at_ms| redraws(UiEvent::View(view(*at_ms).into()))).collect();
     assert_eq!(drawn, [250, 500]);
-    assert!(!redraws(UiEvent::Observed(applied(1, 560_000))));
+    assert!(!redraws(UiEvent::Observed(applied(1, ClusterTime::from_millis(560)))));
     assert!(redraws(UiEvent::Observed(fault_event(2, "cut n1 n2"))));
     let mut paused = view(600);
     paused.nodes[0].run_state = RunState::Paused;
@@ -104,12 +107,12 @@ fn load_events_merge_into_one_line() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.observe(fault_event(1, "n3>n2 is delayed"));
     for number in 0..500 {
-        screen.observe(applied(number, 1_000_000 + number * 50_000));
+        screen.observe(applied(number, ClusterTime::from_micros(1_000_000 + number * 50_000)));
     }
     assert_eq!(screen.state.events.lines.len(), 2);
     assert!(!screen.shows(&["entry 499"]), "a routine event is not a milestone");
     assert!(screen.keys("E").shows(&["entry 499", "x500"]) && screen.shows(&["n3>n2 is delayed"]), "{}", screen.text());
-    screen.observe(applied(500, 60_000_000));
+    screen.observe(applied(500, ClusterTime::from_secs(60)));
     assert_eq!(screen.state.events.lines.len(), 3, "a single command has its own line");
 }
 
@@ -192,32 +195,50 @@ fn echoed_operation_parses_back_and_partial_command_gets_usage_hint() {
 
 #[test]
 fn repeated_election_attempts_merge_into_one_line() {
-    let of = |node, number: u64, at_us, cause, kind| {
+    let of = |node, number: u64, at, cause, kind| {
         let what = ClusterEventKind::Node { node: NodeId(node), event: raft::Event { term: Term(7), cause, kind } };
-        Observation::Event(Arc::new(ClusterEvent { number, at_us, kind: what }))
+        Observation::Event(Arc::new(ClusterEvent { number, at, kind: what }))
     };
     let mut screen = Screen::new(120, 40, views::healthy(5));
     for number in 0..14 {
-        let at_us = 3_000_000 + number * 200_000;
+        let at = 3_000_000 + number * 200_000;
         let asks = EventKind::BecamePreCandidate { campaign_term: Term(8) };
-        screen.observe(of(4, number, at_us, Cause::Tick, EventKind::ElectionTimeout { waited_ticks: 20 + number }));
-        screen.observe(of(4, number, at_us, Cause::Tick, asks.clone()));
-        screen.observe(of(5, number, at_us, Cause::Tick, asks));
+        screen.observe(of(
+            4,
+            number,
+            ClusterTime::from_micros(at),
+            Cause::Tick,
+            EventKind::ElectionTimeout { waited_ticks: 20 + number },
+        ));
+        screen.observe(of(4, number, ClusterTime::from_micros(at), Cause::Tick, asks.clone()));
+        screen.observe(of(5, number, ClusterTime::from_micros(at), Cause::Tick, asks));
         // Meanwhile, the leader keeps applying entries.
-        screen.observe(applied(number + 1, at_us + 10_000));
+        screen.observe(applied(number + 1, ClusterTime::from_micros(at + 10_000)));
     }
     let lines = &screen.keys("E").state.events.lines.clone();
     let attempts: Vec<_> = lines.iter().filter(|line| line.node != Some(NodeId(3))).collect();
-    let reported: Vec<_> = attempts.iter().map(|line| (line.node, line.count, line.at_us, line.last_us)).collect();
-    let of_all = |node| (Some(NodeId(node)), 14, 3_000_000, 5_600_000);
+    let reported: Vec<_> = attempts.iter().map(|line| (line.node, line.count, line.at, line.last_at)).collect();
+    let of_all = |node| (Some(NodeId(node)), 14, ClusterTime::from_secs(3), ClusterTime::from_millis(5_600));
     assert_eq!(reported, [of_all(4), of_all(4), of_all(5)]);
     assert!(screen.shows(&["n4 asks whether it could win term", "x14 in 2.6s"]), "{}", screen.text());
-    assert!(lines.iter().zip(lines.iter().skip(1)).all(|(one, next)| one.at_us <= next.at_us), "in their order");
+    assert!(lines.iter().zip(lines.iter().skip(1)).all(|(one, next)| one.at <= next.at), "in their order");
 
     // A different event or a long pause starts a new line.
-    screen.observe(of(4, 90, 5_700_000, Cause::Tick, EventKind::BecameCandidate));
-    screen.observe(of(4, 91, 5_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
-    screen.observe(of(4, 92, 7_800_000, Cause::Tick, EventKind::BecamePreCandidate { campaign_term: Term(8) }));
+    screen.observe(of(4, 90, ClusterTime::from_millis(5_700), Cause::Tick, EventKind::BecameCandidate));
+    screen.observe(of(
+        4,
+        91,
+        ClusterTime::from_millis(5_800),
+        Cause::Tick,
+        EventKind::BecamePreCandidate { campaign_term: Term(8) },
+    ));
+    screen.observe(of(
+        4,
+        92,
+        ClusterTime::from_millis(7_800),
+        Cause::Tick,
+        EventKind::BecamePreCandidate { campaign_term: Term(8) },
+    ));
     assert!(screen.state.events.lines.iter().rev().take(3).all(|line| line.count == 1));
 }
 
@@ -231,7 +252,7 @@ fn idle_attached_cluster_redraws_once_per_second() {
             screen.state.display.mark_drawn();
             screen.tick(now_ms);
             if reports {
-                view.now_us += 50_000;
+                view.now += ClusterDuration::from_millis(50);
                 screen.view(view.clone());
             }
             frames += u32::from(screen.state.display.is_dirty());

@@ -1,6 +1,7 @@
 //! Snapshot tests of the main screen, and tests of monochrome, ASCII and unsafe text.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ratatui::Terminal;
 use ratatui::backend::CrosstermBackend;
@@ -15,6 +16,7 @@ use crate::support::screen::Screen;
 use crate::support::{board, views};
 use crate::tui::event::UiEvent;
 use crate::tui::theme::Depth;
+use crate::util::time::{ClusterTime, RealTime};
 
 const SIZES: [(u16, u16); 3] = [(80, 24), (120, 40), (200, 60)];
 const THEMES: [(&str, &str, Depth); 3] =
@@ -185,21 +187,24 @@ fn node_states_differ_in_monochrome() {
             view.nodes[0] = views::leader(1, 5);
             views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
         }),
-        ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at_us: 0 }),
+        ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at: RealTime::ZERO }),
         ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: String::from("disk") }),
         ("starting", |view| view.nodes[0].run_state = RunState::Starting),
         ("quarantined", |view| views::change(&mut view.nodes[0], |own| own.status.quarantined = true)),
         ("paused", |view| view.nodes[0].run_state = RunState::Paused),
         ("unreachable", |view| {
-            view.nodes[0].run_state = RunState::Unreachable { since_us: 0, reason: String::from("timed out") };
+            view.nodes[0].run_state =
+                RunState::Unreachable { since: RealTime::ZERO, reason: String::from("timed out") };
         }),
         ("stale", |view| {
-            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(3_000_000), ..ConnectionInfo::default() });
+            view.nodes[0].connection =
+                Some(ConnectionInfo { age: Some(Duration::from_secs(3)), ..ConnectionInfo::default() });
         }),
         ("old and leader", |view| {
             view.nodes[0] = views::leader(1, 5);
             views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(8));
-            view.nodes[0].connection = Some(ConnectionInfo { age_us: Some(3_000_000), ..ConnectionInfo::default() });
+            view.nodes[0].connection =
+                Some(ConnectionInfo { age: Some(Duration::from_secs(3)), ..ConnectionInfo::default() });
         }),
     ];
     let mut seen: Vec<(&str, String)> = Vec::new();
@@ -230,7 +235,7 @@ fn entry_states_differ_in_monochrome() {
 #[test]
 fn unknown_values_are_drawn_as_dashes() {
     let mut view = views::election();
-    views::change(&mut view.nodes[3], |own| own.metrics.sync.p99_us = None);
+    views::change(&mut view.nodes[3], |own| own.metrics.sync.p99 = None);
     let mut screen = Screen::new(100, 24, view);
     screen
         .state
@@ -261,7 +266,8 @@ fn header_names_both_competing_leaders() {
 /// string.
 fn hostile(view: ClusterView, text: &str, width: u16, height: u16, script: &str) -> Screen {
     let mut screen = Screen::new(width, height, view).with_sample_events();
-    let cluster_event = |kind| Observation::Event(Arc::new(ClusterEvent { number: 99, at_us: 42_000_000, kind }));
+    let cluster_event =
+        |kind| Observation::Event(Arc::new(ClusterEvent { number: 99, at: ClusterTime::from_secs(42), kind }));
     screen.observe(cluster_event(ClusterEventKind::Note { node: NodeId(1), note: text.to_owned() }));
     screen.observe(cluster_event(ClusterEventKind::Faults { message: text.to_owned() }));
     screen.observe(cluster_event(ClusterEventKind::Applied {

@@ -299,7 +299,7 @@ fn move_horizontally(state: &mut State, by: i64) {
     if state.layout.focus() == Pane::Log {
         log::move_cursor(state, by);
     } else if operator_layout::applies(&state.view) {
-        state.panels.charts.change_span(state.view.now_us, -by as isize);
+        state.panels.charts.change_span(state.view.now, -by as isize);
     } else {
         log::scroll(state, by);
     }

@@ -20,29 +20,30 @@ use crate::tui::requests::PendingOperation;
 use crate::tui::state::{InputMode, State};
 use crate::tui::widgets::text::sanitize;
 use crate::tui::{changes, command, layout, milestones, operator_layout, pane_needs};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
-/// The redraw interval for the panels of an idle cluster, in microseconds. The header is redrawn
+/// The redraw interval for the panels of an idle cluster. The header is redrawn
 /// every second.
-const IDLE_REDRAW_INTERVAL_US: u64 = 5_000_000;
+const IDLE_REDRAW_INTERVAL: ClusterDuration = ClusterDuration::from_secs(5);
 
 /// Applies a new cluster view.
 pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     let old = &state.view;
-    let passes = |every_us: u64| old.now_us / every_us != view.now_us / every_us;
+    let passes = |every: ClusterDuration| old.now.periods(every) != view.now.periods(every);
     // An attached console may share a machine with a node, so it draws steady writes less often.
     let is_steady = view.session.hosting == Hosting::Attached && !view.is_polled() && changes::is_steady(old, &view);
     state.display.is_steady = is_steady;
     state.display.invalidate_if(if is_steady {
-        passes(changes::STEADY_INTERVAL_US)
+        passes(changes::STEADY_INTERVAL)
     } else {
         // If only timers and counters have changed, redraw only in slow motion. At full speed the
         // user cannot follow them.
         !changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes)
     });
-    if passes(1_000_000) {
+    if passes(ClusterDuration::from_secs(1)) {
         let is_idle = matches!(state.mode, InputMode::Browse) && insight::is_idle(old) && insight::is_idle(&view);
         state.display.invalidate_header();
-        state.display.invalidate_if(!is_idle || view.is_polled() || passes(IDLE_REDRAW_INTERVAL_US));
+        state.display.invalidate_if(!is_idle || view.is_polled() || passes(IDLE_REDRAW_INTERVAL));
     }
     if view.node(state.panels.nodes.selected()).is_none()
         && let Some(first) = view.nodes.first()
@@ -85,8 +86,8 @@ fn load_journal_events(state: &mut State) {
     let before = Arc::clone(&state.view.history.journals);
     let line = |event: &EarlierEvent| {
         let text = narrate::describe_event(&event.event)?;
-        let line = event_line(&state.view, &event.event, &text, Some(event.unix_us), None);
-        Some(EventLine { at_us: event.before_start_us, is_from_journal: true, routine: None, ..line })
+        let line = event_line(&state.view, &event.event, &text, Some(event.unix_time), None);
+        Some(EventLine { at: ClusterTime::ZERO + event.distance(), is_from_journal: true, routine: None, ..line })
     };
     state.events.journal = Arc::clone(&before);
     let moved = state.events.replace_journal_lines(before.events.iter().filter_map(line).collect());
@@ -108,7 +109,7 @@ pub(super) fn on_observation(state: &mut State, observation: Observation) -> Vec
 }
 
 fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect> {
-    let Some(pending) = state.requests.finish(id, answer, state.view.now_us) else { return Vec::new() };
+    let Some(pending) = state.requests.finish(id, answer, state.view.now) else { return Vec::new() };
     state.display.invalidate();
     if matches!(pending.operation, Operation::Arm { .. }) && !answer.is_ok() {
         state.requests.after_arming = None;
@@ -123,13 +124,14 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     }
     // The view's clock can lag behind events, so give the operation's result a timestamp no earlier
     // than that of the last event.
-    let latest = state.events.lines.back().filter(|line| !line.is_from_journal).map_or(0, |line| line.at_us);
-    let at_us = state.view.now_us.max(latest);
+    let latest =
+        state.events.lines.back().filter(|line| !line.is_from_journal).map_or(ClusterTime::ZERO, |line| line.at);
+    let at = state.view.now.max(latest);
     let text = format!("$ {}: {message}", pending.line);
     let is_milestone = !milestones::is_echo(&pending.operation, answer);
     let line = masked(state, &pending, &text);
-    let mut effects = vec![Effect::Record(Record::Answer { at_us, line, is_ok: answer.is_ok(), is_milestone })];
-    state.events.push(EventLine::answer(at_us, state.view.unix_us_at(at_us), text, tone, is_milestone));
+    let mut effects = vec![Effect::Record(Record::Answer { at, line, is_ok: answer.is_ok(), is_milestone })];
+    state.events.push(EventLine::answer(at, state.view.unix_time_at(at), text, tone, is_milestone));
     if is_from_scene || (milestones::changes_clock(&pending.operation) && answer.is_ok()) {
         // Clear the toast. Keep a warning, because it may be about a key that the user pressed
         // while the operation ran. An operation from a presentation scene clears warnings too.
@@ -158,13 +160,13 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
     match &cluster_event.kind {
         ClusterEventKind::Node { node, event } => {
             if let EventKind::Committed { index } = event.kind {
-                state.entry_history.committed(index, cluster_event.at_us);
+                state.entry_history.committed(index, cluster_event.at);
             } else if let EventKind::Truncated { from, to } = event.kind {
                 dropped = state.entry_history.discarded(*node, &(from..=to), event.term);
             }
         }
         ClusterEventKind::Applied { index, command, .. } => {
-            state.entry_history.applied(*index, cluster_event.at_us, sanitize(command));
+            state.entry_history.applied(*index, cluster_event.at, sanitize(command));
         }
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
@@ -184,7 +186,7 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         &state.view,
         cluster_event,
         &message,
-        state.view.unix_us_at(cluster_event.at_us),
+        state.view.unix_time_at(cluster_event.at),
         dropped.as_ref(),
     ));
     let can_wait = state.display.is_steady && routine(cluster_event).is_some_and(Routine::is_normal_work);
@@ -195,7 +197,7 @@ fn event_line(
     view: &ClusterView,
     cluster_event: &ClusterEvent,
     message: &str,
-    unix_us: Option<u64>,
+    unix_time: Option<UnixTime>,
     dropped: Option<&LogEntry>,
 ) -> EventLine {
     let cause = match &cluster_event.kind {
@@ -215,11 +217,11 @@ fn event_line(
     };
     EventLine {
         serial: 0,
-        at_us: cluster_event.at_us,
-        unix_us,
+        at: cluster_event.at,
+        unix_time,
         is_from_journal: false,
         is_command: false,
-        last_us: cluster_event.at_us,
+        last_at: cluster_event.at,
         node: node(&cluster_event.kind),
         text: sanitize(message),
         milestone: milestones::describe(view, cluster_event, message, dropped).map(|text| sanitize(&text)),
@@ -282,7 +284,7 @@ fn tone(cluster_event: &ClusterEvent) -> Tone {
             matches!(event.kind, EventKind::BecameLeader | EventKind::QuarantineLeft)
         }
         ClusterEventKind::RunState { run_state, .. } => *run_state == crate::model::RunState::Running,
-        ClusterEventKind::Finding { lasted_us, .. } => lasted_us.is_some(),
+        ClusterEventKind::Finding { lasted, .. } => lasted.is_some(),
         ClusterEventKind::Note { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Applied { .. }

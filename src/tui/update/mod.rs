@@ -25,6 +25,7 @@ use super::state::{InputMode, State};
 use super::{command, layout, replay};
 use crate::model::{Operation, Pace, SimulationOperation, Supported, Topic};
 use crate::recording::Record;
+use crate::util::time::ClusterTime;
 
 /// How long a toast is shown, in milliseconds.
 const TOAST_MS: u64 = 4_000;
@@ -315,9 +316,9 @@ pub(crate) fn toast(state: &mut State, tone: Tone, text: String) {
 }
 
 /// Resumes a simulated cluster from an earlier time.
-pub(crate) fn rewind(state: &mut State, to_us: u64) -> Vec<Effect> {
+pub(crate) fn rewind(state: &mut State, to: ClusterTime) -> Vec<Effect> {
     match state.session.capabilities().simulation {
-        Supported::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to_us, branch: None })),
+        Supported::Yes => send(state, Operation::Simulation(SimulationOperation::Rewind { to, branch: None })),
         Supported::No(reason) => warn(state, reason),
     }
 }

@@ -41,7 +41,7 @@ pub(super) fn request_crash(state: &mut State) -> Vec<Effect> {
     }
     let loses_quorum = impact::estimate(&state.view, &crash).is_some_and(|impact| impact.loses_quorum);
     let ttl = state.session.attachment().fault_ttl.unwrap_or_else(|| impact::default_ttl(loses_quorum));
-    request(state, Operation::CrashFor { target, duration_us: ttl.as_micros() as u64 })
+    request(state, Operation::CrashFor { target, duration: ttl })
 }
 
 /// Whether the console itself can restart the node that the key means.

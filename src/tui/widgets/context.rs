@@ -87,8 +87,8 @@ impl<'a> DrawContext<'a> {
             // Do not show how long a local node has been down. That duration is in real time, and
             // the cluster's clock may run at another pace.
             (RunState::Crashed { .. }, _) if self.view.session.hosting != Hosting::Attached => ("DOWN", Slot::Down),
-            (RunState::Crashed { at_us }, _) => {
-                let since = seconds(self.state.real_us().saturating_sub(*at_us));
+            (RunState::Crashed { at }, _) => {
+                let since = seconds(self.state.real_now().since(*at));
                 let since = if since == "0s" { String::from("now") } else { since };
                 return (format!("{glyph} DOWN {since}"), self.theme.style(Slot::Down));
             }
@@ -105,7 +105,7 @@ impl<'a> DrawContext<'a> {
                 _ => ("no answer", Slot::Down),
             },
             (RunState::Starting, _) => ("starting", Slot::Starting),
-            (RunState::Running, _) if let Some(age) = self.state.stale_us(node) => {
+            (RunState::Running, _) if let Some(age) = self.state.stale_age(node) => {
                 return (format!("{glyph} stale {}", seconds(age)), self.theme.style(Slot::Stale));
             }
             (RunState::Running, None | Some(Role::Follower)) if self.view.is_outsider(node.id) => {
@@ -173,6 +173,6 @@ impl<'a> DrawContext<'a> {
 
     /// Returns whether the node is running and its report is recent.
     pub(crate) fn is_fresh(&self, node: &NodeView) -> bool {
-        node.is_running() && self.state.stale_us(node).is_none()
+        node.is_running() && self.state.stale_age(node).is_none()
     }
 }

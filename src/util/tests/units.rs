@@ -1,6 +1,7 @@
 //! Tests of formatting durations, sizes, rates and counts.
 
 use crate::model::values;
+use crate::util::time::ClusterTime;
 use crate::util::units::{
     age, clock, counted, duration, exact_duration, latency, minutes, percent, rate, seconds, size,
 };
@@ -12,7 +13,10 @@ fn durations_are_formatted_in_rounded_readable_units() {
     assert_eq!([400_000, 12_900_000].map(seconds), ["0s", "12s"]);
     assert_eq!([80_000, 3_200_000, 12_900_000].map(age), ["0.1s", "3.2s", "12s"]);
     assert_eq!([123, 34_500, 2_100_000].map(latency), ["0.12ms", "34.5ms", "2.10s"]);
-    assert_eq!((clock(61_002_300), minutes(598_000_000)), ("01:01.002".into(), "09:58".into()));
+    assert_eq!(
+        (clock(ClusterTime::from_micros(61_002_300)), minutes(598_000_000)),
+        ("01:01.002".into(), "09:58".into())
+    );
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //! a second, but must still notice changes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use raft_tui::engine::{AttachSpec, attach};
 use raft_tui::insight;
@@ -21,8 +22,8 @@ async fn until_idle(cluster: &mut TestSession) {
         assert!(started.elapsed() < TIMEOUT, "never idle: {}", insight::summary(&cluster.view()));
         let last = cluster.view();
         let next = cluster.until("another view", |view| view.version > last.version).await;
-        let is_rare = next.version == last.version + 1 && next.real_us > last.real_us + 700_000;
-        let is_fresh = next.nodes.iter().zip(&last.nodes).all(|(new, old)| new.reported_us > old.reported_us);
+        let is_rare = next.version == last.version + 1 && next.real_now > last.real_now + Duration::from_millis(700);
+        let is_fresh = next.nodes.iter().zip(&last.nodes).all(|(new, old)| new.reported_at > old.reported_at);
         in_a_row = if is_rare && is_fresh && insight::is_idle(&next) { in_a_row + 1 } else { 0 };
     }
 }

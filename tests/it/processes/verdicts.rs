@@ -79,7 +79,7 @@ fn is_healthy(view: &ClusterView) -> bool {
 /// Stalls every disk, so that nothing commits although all nodes can reach the leader.
 async fn check_stalled_disks(mut cluster: TestSession) {
     cluster.request_all_ok(&["submit SET a 1", "load 20/s", "slow-disk all 10s"]).await;
-    let is_stalled = |view: &ClusterView| matches!(verdict(view), Verdict::Stalled { for_us: Some(1_000_000..) });
+    let is_stalled = |view: &ClusterView| matches!(verdict(view), Verdict::Stalled { lasted: Some(lasted) } if lasted.as_secs() >= 1);
     let view = cluster.until("writes are stalled", is_stalled).await;
     assert_eq!(agreed_verdict(&view), "stalled");
     let explanation = explain(&view).expect("the stall should have an explanation");
@@ -155,7 +155,7 @@ async fn check_leader_in_minority(mut cluster: TestSession) {
     let Reason::Interrupted { outage, .. } = diagnose_topic(&view, Topic::Outage).reason else {
         panic!("{:?}", view.history.interruptions)
     };
-    assert!(outage.elect_us.is_some(), "{outage:?}");
+    assert!(outage.elect.is_some(), "{outage:?}");
     cluster.finish().await;
 }
 

@@ -2,6 +2,7 @@
 
 use raft_tui::model::{Alarm, ClusterView, RuleView, SafetyRule, SafetyVerdict, SafetyView};
 use raft_tui::raft::NodeId;
+use raft_tui::util::time::ClusterTime;
 
 use super::views::healthy;
 
@@ -28,7 +29,11 @@ pub fn mark_unreported(view: &mut ClusterView, nodes: usize, reason: &str) {
 pub fn unsafe_cluster() -> ClusterView {
     let mut view = healthy(5);
     let evidence = "n1 commits 128@6 where 128@7 is committed";
-    let violated = SafetyVerdict::Violated { evidence: evidence.into(), node: Some(NodeId(1)), at_us: 41_200_000 };
+    let violated = SafetyVerdict::Violated {
+        evidence: evidence.into(),
+        node: Some(NodeId(1)),
+        at: ClusterTime::from_millis(41_200),
+    };
     view.safety.rules[4].verdict = violated;
     for index in [8, 9] {
         let reason = "no writes from this console yet".into();

@@ -1,7 +1,9 @@
 //! Sample cluster views for the console's tests and benchmarks.
 
 use raft_tui::node::ClientOutcome;
+use raft_tui::util::time::{ClusterDuration, ClusterTime, RealTime, UnixTime};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use raft_tui::model::cluster_view::LinkState;
@@ -94,7 +96,10 @@ pub fn report(number: u64) -> NativeReport {
             elections: 1,
             in_per_second: 20.6,
             out_per_second: 19.8,
-            sync: Latency { p50_us: Some(1_150 + number * 37), p99_us: Some(3_900 + number * 130) },
+            sync: Latency {
+                p50: Some(Duration::from_micros(1_150 + number * 37)),
+                p99: Some(Duration::from_micros(3_900 + number * 130)),
+            },
             since_leader_us: 20_000 + number * 4_000,
             ..Metrics::default()
         },
@@ -115,11 +120,11 @@ pub fn change(node: &mut NodeView, change: impl FnOnce(&mut NativeReport)) {
     change(&mut report);
     let connection = node.connection.take();
     let environment = node.environment.clone();
-    let reported_us = node.reported_us;
+    let reported_us = node.reported_at;
     *node = NodeView {
         connection,
         environment,
-        reported_us,
+        reported_at: reported_us,
         ..NodeView::new(node.id, node.run_state.clone(), Some(report))
     };
 }
@@ -149,9 +154,14 @@ pub fn leader(number: u64, count: u64) -> NodeView {
         report.status.peers = (1..=count).filter(|other| *other != number).map(|other| peer(other, 131)).collect();
         report.metrics.in_per_second = 80.2;
         report.metrics.out_per_second = 81.0;
-        report.metrics.durable_latency = Latency { p50_us: Some(18_000), p99_us: Some(29_000) };
-        report.metrics.apply_latency = Latency { p50_us: Some(31_200), p99_us: Some(48_900) };
-        report.metrics.commit_latency = Latency { p50_us: Some(31_000), p99_us: Some(48_000) };
+        report.metrics.durable_latency =
+            Latency { p50: Some(ClusterDuration::from_millis(18)), p99: Some(ClusterDuration::from_millis(29)) };
+        report.metrics.apply_latency = Latency {
+            p50: Some(ClusterDuration::from_micros(31_200)),
+            p99: Some(ClusterDuration::from_micros(48_900)),
+        };
+        report.metrics.commit_latency =
+            Latency { p50: Some(ClusterDuration::from_millis(31)), p99: Some(ClusterDuration::from_millis(48)) };
         report.metrics.applied_per_second = 9.8;
         report.metrics.since_leader_us = 30_000;
     });
@@ -167,9 +177,9 @@ pub fn healthy(count: u64) -> ClusterView {
         branch: String::new(),
         version: 1,
         name: String::from("demo"),
-        now_us: 42_118_000,
-        real_us: 210_590_000,
-        unix_us: 1_797_951_600_000_000,
+        now: ClusterTime::from_millis(42_118),
+        real_now: RealTime::from_millis(210_590),
+        unix_time: UnixTime::from_secs(1_797_951_600),
         pace: Pace::INTERACTIVE,
         stopped: false,
         seed: 4821,
@@ -182,7 +192,10 @@ pub fn healthy(count: u64) -> ClusterView {
             applied: 118,
             reads: 4,
             applied_per_second: 9.8,
-            latency: Latency { p50_us: Some(34_000), p99_us: Some(61_000) },
+            latency: Latency {
+                p50: Some(ClusterDuration::from_millis(34)),
+                p99: Some(ClusterDuration::from_millis(61)),
+            },
             ..ClientsView::default()
         },
         data_dir: String::from("/tmp/raft-tui-4821 (removed on exit)"),
@@ -231,8 +244,8 @@ pub fn fresh() -> ClusterView {
         *node = NodeView::new(node.id, RunState::Running, Some(native));
     }
     view.nodes[4] = NodeView::new(id(5), RunState::Starting, None);
-    view.now_us = 80_000;
-    view.real_us = 400_000;
+    view.now = ClusterTime::from_millis(80);
+    view.real_now = RealTime::from_millis(400);
     view.clients = ClientsView::default();
     view
 }
@@ -249,14 +262,14 @@ pub fn busy() -> ClusterView {
         slow.last = LogPosition::new(129, 7);
         slow.durable = Index(129);
         slow.applied = Index(125);
-        report.metrics.sync.p99_us = Some(61_000);
+        report.metrics.sync.p99 = Some(Duration::from_millis(61));
     });
     change(&mut view.nodes[2], |report| {
         report.status.durable = Index(130);
         report.status.peers[1] = PeerStatus { in_flight_messages: 2, in_flight_bytes: 120, ..peer(2, 127) };
         report.status.peers[3] = PeerStatus { mode: ProgressMode::Probe, silent_ticks: 240, ..peer(5, 117) };
     });
-    view.nodes[4].run_state = RunState::Crashed { at_us: view.real_us - 12_400_000 };
+    view.nodes[4].run_state = RunState::Crashed { at: view.real_now.saturating_sub(Duration::from_millis(12_400)) };
     change(&mut view.nodes[4], |report| {
         let down = &mut report.status;
         down.hard_state = HardState { current_term: Term(6), voted_for: Some(id(1)) };
@@ -272,10 +285,10 @@ pub fn busy() -> ClusterView {
         number: 1,
         text: String::from("delay n3>n2 80ms"),
         nodes: vec![id(2), id(3)],
-        disk_delay_us: None,
+        disk_delay: None,
         disk_full: false,
-        since_us: 31_790_000,
-        remaining_us: None,
+        since: ClusterTime::from_millis(31_790),
+        remaining: None,
         injected_by: None,
         is_ours: true,
     }];
@@ -283,7 +296,7 @@ pub fn busy() -> ClusterView {
         links: Links::One { from: id(3), to: id(2) },
         rule: LinkRule::Delay { delay_us: 80_000, jitter_us: 0 },
     }];
-    view.load = Some(LoadView { per_second: 20, remaining_us: Some(4_200_000) });
+    view.load = Some(LoadView { per_second: 20, remaining: Some(ClusterDuration::from_millis(4_200)) });
     view.clients.waiting = 3;
     view
 }
@@ -323,7 +336,7 @@ pub fn replacing(is_joint: bool) -> ClusterView {
 pub fn election() -> ClusterView {
     let mut view = healthy(5);
     let down = &mut view.nodes[2];
-    down.run_state = RunState::Crashed { at_us: view.real_us - 2_100_000 };
+    down.run_state = RunState::Crashed { at: view.real_now.saturating_sub(Duration::from_millis(2_100)) };
     change(&mut view.nodes[3], |report| {
         report.status.role = Role::Candidate;
         report.status.hard_state = HardState { current_term: Term(8), voted_for: Some(id(4)) };
@@ -397,10 +410,10 @@ pub fn partitioned() -> ClusterView {
         number: 1,
         text: String::from("partition 1,2/3,4,5"),
         nodes: (1..=5).map(id).collect(),
-        disk_delay_us: None,
+        disk_delay: None,
         disk_full: false,
-        since_us: 38_400_000,
-        remaining_us: None,
+        since: ClusterTime::from_millis(38_400),
+        remaining: None,
         injected_by: None,
         is_ours: true,
     }];
@@ -468,8 +481,8 @@ fn reach(number: u64, age_us: u64) -> ConnectionInfo {
         pod: None,
         failure: None,
         address: format!("10.0.0.{number}:7300"),
-        age_us: Some(age_us),
-        round_trip_us: Some(1_400 + number * 180),
+        age: Some(Duration::from_micros(age_us)),
+        round_trip: Some(Duration::from_micros(1_400 + number * 180)),
         version: String::from("0.2.0"),
         chaos: Some(true),
     }
@@ -496,7 +509,8 @@ pub fn partly_unreachable() -> ClusterView {
     view.nodes[1].connection = Some(reach(2, 3_200_000));
     view.nodes[3].run_state = RunState::Paused;
     let reason = String::from("connection refused");
-    view.nodes[4].run_state = RunState::Unreachable { since_us: view.real_us - 12_400_000, reason };
+    view.nodes[4].run_state =
+        RunState::Unreachable { since: view.real_now.saturating_sub(Duration::from_millis(12_400)), reason };
     view.nodes[4].connection = Some(reach(5, 12_900_000));
     change(&mut view.nodes[4], |report| {
         report.status.last = LogPosition::new(117, 6);
@@ -515,17 +529,20 @@ pub fn partly_unreachable() -> ClusterView {
 /// session, and one to another user.
 pub fn drill() -> ClusterView {
     let mut view = attached();
-    view.session.mode =
-        SessionMode::Armed { access: Access::Chaos, remaining_us: 598_000_000, reason: String::from("game day 7") };
+    view.session.mode = SessionMode::Armed {
+        access: Access::Chaos,
+        remaining: Duration::from_secs(598),
+        reason: String::from("game day 7"),
+    };
     view.faults = vec![
         ActiveFault {
             number: 1,
             text: String::from("delay n3>n2 80ms"),
             nodes: vec![id(2), id(3)],
-            disk_delay_us: None,
+            disk_delay: None,
             disk_full: false,
-            since_us: 31_790_000,
-            remaining_us: Some(41_600_000),
+            since: ClusterTime::from_millis(31_790),
+            remaining: Some(Duration::from_millis(41_600)),
             injected_by: Some(String::from("alice")),
             is_ours: false,
         },
@@ -533,10 +550,10 @@ pub fn drill() -> ClusterView {
             number: 2,
             text: String::from("loss n1 20%"),
             nodes: vec![id(1)],
-            disk_delay_us: None,
+            disk_delay: None,
             disk_full: false,
-            since_us: 36_200_000,
-            remaining_us: Some(8_300_000),
+            since: ClusterTime::from_millis(36_200),
+            remaining: Some(Duration::from_millis(8_300)),
             injected_by: None,
             is_ours: true,
         },
@@ -554,7 +571,7 @@ pub fn never_reached() -> ClusterView {
     let reason = String::from("no route to host");
     view.nodes[4] = NodeView {
         connection: Some(ConnectionInfo { address: String::from("10.0.0.5:7300"), ..ConnectionInfo::default() }),
-        ..NodeView::new(id(5), RunState::Unreachable { since_us: 0, reason }, None)
+        ..NodeView::new(id(5), RunState::Unreachable { since: RealTime::ZERO, reason }, None)
     };
     board::mark_unreported(&mut view, 1, "no reports from n5");
     // Remove the leader's replication progress for n5, so that nothing at all is known about n5.
@@ -565,7 +582,7 @@ pub fn never_reached() -> ClusterView {
 }
 
 fn cluster_event(number: u64, at_us: u64, kind: ClusterEventKind) -> Observation {
-    Observation::Event(Arc::new(ClusterEvent { number, at_us, kind }))
+    Observation::Event(Arc::new(ClusterEvent { number, at: ClusterTime::from_micros(at_us), kind }))
 }
 
 fn in_node(node: u64, term: u64, cause: Cause, kind: EventKind) -> ClusterEventKind {
@@ -583,7 +600,7 @@ fn takeover() -> Vec<Observation> {
         cluster_event(
             1,
             29_310_000,
-            ClusterEventKind::RunState { node: id(1), run_state: RunState::Crashed { at_us: 146_000_000 } },
+            ClusterEventKind::RunState { node: id(1), run_state: RunState::Crashed { at: RealTime::from_secs(146) } },
         ),
         cluster_event(2, 29_560_000, in_node(3, 6, Cause::Tick, EventKind::ElectionTimeout { waited_ticks: 25 })),
         cluster_event(
@@ -727,21 +744,21 @@ pub fn hostile_attached(text: &str) -> ClusterView {
         text.clone_into(&mut reach.version);
         change(node, |report| report.notes = vec![text.to_owned()]);
     }
-    view.nodes[4].run_state = RunState::Unreachable { since_us: 0, reason: text.to_owned() };
+    view.nodes[4].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: text.to_owned() };
     view.alarms = vec![Alarm::new(id(1), text.to_owned()), Alarm::new(id(4), text.to_owned())];
     view.session.mode =
-        SessionMode::Armed { access: Access::Chaos, remaining_us: 598_000_000, reason: text.to_owned() };
+        SessionMode::Armed { access: Access::Chaos, remaining: Duration::from_secs(598), reason: text.to_owned() };
     view
 }
 
 /// The answer to a command that was applied as entry 132 of term 7.
 pub fn applied_answer(reply: &[u8], elapsed_us: u64) -> Answer {
     let outcome = ClientOutcome::Applied { position: LogPosition::new(132, 7), reply: Bytes::copy_from_slice(reply) };
-    Answer::Client { outcome, node: Some(NodeId(3)), elapsed_us }
+    Answer::Client { outcome, node: Some(NodeId(3)), elapsed: ClusterDuration::from_micros(elapsed_us) }
 }
 
 /// Returns the answer to a read that n3 served at log index 132.
 pub fn value_answer(reply: &[u8], elapsed_us: u64) -> Answer {
     let outcome = ClientOutcome::Value { index: Index(132), reply: Bytes::copy_from_slice(reply) };
-    Answer::Client { outcome, node: Some(NodeId(3)), elapsed_us }
+    Answer::Client { outcome, node: Some(NodeId(3)), elapsed: ClusterDuration::from_micros(elapsed_us) }
 }

@@ -24,7 +24,7 @@ use crate::support::wait::retry_async;
 async fn ledger() -> (Session, Guard) {
     let spec = Spec { seed: 7, ..Spec::new(1).real_time().in_memory() }.with_machine(Ledger::default);
     let (session, guard) = native::start(spec).expect("the cluster should start");
-    let leads = Operation::Wait { condition: Condition::Leader, timeout_us: 30_000_000 };
+    let leads = Operation::Wait { condition: Condition::Leader, timeout: Duration::from_secs(30) };
     assert!(session.request(leads, None).await.is_ok_and(|answer| answer.is_ok()));
     (session, guard)
 }

@@ -1,6 +1,8 @@
 //! Formats the performance data, which follows the `|` in a monitoring plugin's output. In that
 //! format, `U` is an unknown value, and a threshold that ends in `:` is a minimum.
 
+use std::time::Duration;
+
 use crate::insight::WorstFigures;
 use crate::model::ClusterView;
 
@@ -12,8 +14,8 @@ fn or_unknown(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "U".to_owned(), |value| value.to_string())
 }
 
-fn seconds(us: u64) -> f64 {
-    us as f64 / 1e6
+fn seconds(time: Duration) -> f64 {
+    time.as_micros() as f64 / 1e6
 }
 
 pub(super) fn data(view: &ClusterView, worst: &WorstFigures) -> String {
@@ -22,9 +24,9 @@ pub(super) fn data(view: &ClusterView, worst: &WorstFigures) -> String {
         format!("lag={};{};{}", or_unknown(worst.lag), or_empty(limits.lag.warning), or_empty(limits.lag.critical)),
         format!("nodes={};;;0;{}", or_unknown(super::up_count(view)), or_empty(limits.members)),
     ];
-    if let Some(us) = worst.seen_us {
-        let [warning, critical] = [limits.seen_us.warning, limits.seen_us.critical].map(|us| or_empty(us.map(seconds)));
-        data.push(format!("seen={:.3}s;{warning};{critical}", seconds(us)));
+    if let Some(time) = worst.seen {
+        let [warning, critical] = [limits.seen.warning, limits.seen.critical].map(|time| or_empty(time.map(seconds)));
+        data.push(format!("seen={:.3}s;{warning};{critical}", seconds(time)));
     }
     if let Some(term) = view.leader().and_then(|leader| leader.term) {
         data.push(format!("term={term}"));
@@ -35,14 +37,14 @@ pub(super) fn data(view: &ClusterView, worst: &WorstFigures) -> String {
             or_empty(limits.certificate_days.map(|days| format!("{days}:")))
         ));
     }
-    if let Some(us) = worst.sync_us {
-        data.push(format!("sync={:.4}s;{}", seconds(us), seconds(limits.max_sync_us())));
+    if let Some(time) = worst.sync {
+        data.push(format!("sync={:.4}s;{}", seconds(time), seconds(limits.max_sync())));
     }
     if let Some(bytes) = worst.free_bytes {
         data.push(format!("disk_free={bytes}B;{}:", limits.min_free_bytes()));
     }
-    if let Some(us) = worst.clock_us {
-        data.push(format!("clock={:.3}s;{}", seconds(us), seconds(limits.max_clock_us())));
+    if let Some(time) = worst.clock {
+        data.push(format!("clock={:.3}s;{}", seconds(time), seconds(limits.max_clock())));
     }
     if let Some(database) = worst.database {
         data.push(format!("database={}B;;;0;{}", database.bytes, or_empty(database.quota_bytes)));

@@ -5,43 +5,44 @@ use serde::Serialize;
 
 use crate::model::narrate::describe_leaderless;
 use crate::model::{ClusterView, EngineInfo, Hosting, Interruption, Pace};
+use crate::util::time::{ClusterTime, UnixTime};
 use crate::util::units::duration;
 
 /// Whether times are shown as times of day. A demo's are those of its own clock, as on the dashboard.
 pub(super) fn has_wall_clock(view: &ClusterView) -> bool {
     let is_real = view.session.hosting == Hosting::Attached || view.engine.name != EngineInfo::native().name;
-    is_real && view.unix_us > 0 && view.pace == Pace::REAL
+    is_real && view.unix_time > UnixTime::ZERO && view.pace == Pace::REAL
 }
 
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct WriteSpan {
-    from: u64,
-    to: u64,
+    from: ClusterTime,
+    to: ClusterTime,
     per_second: f32,
 }
 
 /// Returns when each leadership in the history ended, or `None` if it lasts.
-pub(super) fn leader_ends(view: &ClusterView) -> Vec<Option<u64>> {
+pub(super) fn leader_ends(view: &ClusterView) -> Vec<Option<ClusterTime>> {
     let past = &view.history;
     let mut ends = Vec::new();
     for (index, led) in past.leaders.iter().enumerate() {
-        let next_us = past.leaders.get(index + 1).map(|next| next.since_us);
-        let mut outages =
-            past.interruptions.iter().filter(|it| (led.since_us..next_us.unwrap_or(u64::MAX)).contains(&it.began_us));
-        let last = outages.find(|outage| match (outage.ended_us, next_us) {
+        let replaced = past.leaders.get(index + 1).map(|next| next.since);
+        let mut outages = past
+            .interruptions
+            .iter()
+            .filter(|it| (led.since..replaced.unwrap_or(ClusterTime::MAX)).contains(&it.began));
+        let last = outages.find(|outage| match (outage.ended, replaced) {
             _ if outage.logged.is_some() => true,
-            (Some(ended_us), Some(next_us)) => {
+            (Some(ended), Some(replaced)) => {
                 // A polled successor may be seen only after the outage.
                 !past.samples.iter().any(|it| {
-                    (ended_us..next_us).contains(&it.at_us)
-                        && it.leader == Some(led.leader)
-                        && it.term == Some(led.term)
+                    (ended..replaced).contains(&it.at) && it.leader == Some(led.leader) && it.term == Some(led.term)
                 })
             }
             (Some(_), None) => false,
-            (None, _) => next_us.is_some() || view.known_leader().is_none(),
+            (None, _) => replaced.is_some() || view.known_leader().is_none(),
         });
-        ends.push(last.map(|outage| outage.began_us).or(next_us));
+        ends.push(last.map(|outage| outage.began).or(replaced));
     }
     ends
 }
@@ -52,11 +53,11 @@ pub(super) fn writes(view: &ClusterView) -> Vec<WriteSpan> {
     let mut spans = Vec::new();
     for (index, sample) in past.samples.iter().enumerate() {
         let Some(per_second) = sample.per_second else { continue };
-        let mut from = sample.at_us;
-        let to = past.samples.get(index + 1).or(past.current_sample.as_ref()).map_or(view.now_us, |next| next.at_us);
-        for outage in past.outages_since(from).take_while(|outage| outage.began_us < to) {
-            spans.push(WriteSpan { from, to: outage.began_us, per_second });
-            from = outage.ended_us.unwrap_or(to);
+        let mut from = sample.at;
+        let to = past.samples.get(index + 1).or(past.current_sample.as_ref()).map_or(view.now, |next| next.at);
+        for outage in past.outages_since(from).take_while(|outage| outage.began < to) {
+            spans.push(WriteSpan { from, to: outage.began, per_second });
+            from = outage.ended.unwrap_or(to);
         }
         spans.push(WriteSpan { from, to, per_second });
     }
@@ -64,24 +65,23 @@ pub(super) fn writes(view: &ClusterView) -> Vec<WriteSpan> {
     spans
 }
 
-pub(super) fn outage_label(outage: &Interruption, now_us: u64) -> String {
+pub(super) fn outage_label(outage: &Interruption, now: ClusterTime) -> String {
     match &outage.logged {
-        Some(logged) => describe_leaderless(logged.at_least_us),
-        None => duration(outage.outage(now_us).duration_us),
+        Some(logged) => describe_leaderless(logged.at_least),
+        None => duration(outage.outage(now).duration),
     }
 }
 
 /// Returns the middle of an outage that never ended, or else of the longest outage or, without any, of the longest fault. By then the events
 /// that caused it are on the page.
-pub(super) fn worst_moment(view: &ClusterView) -> Option<u64> {
+pub(super) fn worst_moment(view: &ClusterView) -> Option<ClusterTime> {
     let past = &view.history;
-    let mut spans: Vec<_> =
-        past.interruptions.iter().map(|it| it.began_us..it.ended_us.unwrap_or(view.now_us)).collect();
+    let mut spans: Vec<_> = past.interruptions.iter().map(|it| it.began..it.ended.unwrap_or(view.now)).collect();
     if spans.is_empty() {
-        spans.extend(past.faults.iter().map(|it| it.began_us..it.ended_us.unwrap_or(view.now_us)));
+        spans.extend(past.faults.iter().map(|it| it.began..it.ended.unwrap_or(view.now)));
     }
-    let has_open_outage = past.interruptions.iter().any(|it| it.ended_us.is_none());
-    spans.retain(|span| !has_open_outage || span.end == view.now_us);
-    let longest = spans.into_iter().max_by_key(|span| span.end.saturating_sub(span.start))?;
+    let has_open_outage = past.interruptions.iter().any(|it| it.ended.is_none());
+    spans.retain(|span| !has_open_outage || span.end == view.now);
+    let longest = spans.into_iter().max_by_key(|span| span.end.since(span.start))?;
     Some(longest.start.midpoint(longest.end))
 }

@@ -1,7 +1,6 @@
 //! Summarizes a recording in Markdown, as a starting point for a post-mortem.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use super::lanes::has_wall_clock;
 use crate::drill::report::document::{Document, ListItem, Span, literal, plain, spans};
@@ -14,21 +13,22 @@ use crate::recording::{Record, Recording};
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::text::utc;
+use crate::util::time::{ClusterTime, UnixTime};
 use crate::util::units::{clock, counted, duration};
 
 /// The maximum number of milestones and operations in the report.
 const EVENTS_MAX: usize = 500;
 
 /// Formats a time by the wall clock if there is one, and otherwise by the cluster's.
-fn time_text(view: &ClusterView, at_us: u64) -> String {
-    match view.unix_us_at(at_us).filter(|_| has_wall_clock(view)) {
-        Some(unix_us) => utc(Duration::from_micros(unix_us)).trim_end_matches('Z').replace('T', " "),
-        None => clock(at_us),
+fn time_text(view: &ClusterView, at: ClusterTime) -> String {
+    match view.unix_time_at(at).filter(|_| has_wall_clock(view)) {
+        Some(unix_time) => utc(unix_time.since_start()).trim_end_matches('Z').replace('T', " "),
+        None => clock(at),
     }
 }
 
-fn time(view: &ClusterView, at_us: u64) -> Span {
-    literal(time_text(view, at_us))
+fn time(view: &ClusterView, at: ClusterTime) -> Span {
+    literal(time_text(view, at))
 }
 
 fn outages(page: &mut Document, view: &ClusterView) {
@@ -50,13 +50,13 @@ fn outages(page: &mut Document, view: &ClusterView) {
         return;
     }
     let rows = history.interruptions.iter().map(|outage| {
-        let began = time(view, outage.began_us);
+        let began = time(view, outage.began);
         if let Some(logged) = &outage.logged {
-            return spans![began, literal(describe_leaderless(logged.at_least_us)), plain(&logged.cause)];
+            return spans![began, literal(describe_leaderless(logged.at_least)), plain(&logged.cause)];
         }
         let cause = insight::outage_cause(history, outage).to_string();
-        let ongoing = if outage.ended_us.is_none() { ", until the end" } else { "" };
-        spans![began, literal(format!("{}{ongoing}", outage.outage(view.now_us))), plain(&cause)]
+        let ongoing = if outage.ended.is_none() { ", until the end" } else { "" };
+        spans![began, literal(format!("{}{ongoing}", outage.outage(view.now))), plain(&cause)]
     });
     page.table(&["start", "duration", "cause"], rows);
 }
@@ -77,7 +77,7 @@ fn leaders(page: &mut Document, view: &ClusterView, elections: &BTreeSet<Term>) 
     let rows = view.history.leaders.iter().map(|led| {
         let before = if elections.contains(&led.term) { "" } else { "before " };
         spans![
-            literal(format!("{before}{}", time_text(view, led.since_us))),
+            literal(format!("{before}{}", time_text(view, led.since))),
             plain(&led.leader.to_string()),
             literal(led.term)
         ]
@@ -91,9 +91,8 @@ fn faults(page: &mut Document, view: &ClusterView) {
     }
     page.heading(2, spans!["Faults and node downtime"]);
     let rows = view.history.faults.iter().map(|fault| {
-        let lasted =
-            fault.ended_us.map_or_else(|| "until the end".to_owned(), |us| duration(us.saturating_sub(fault.began_us)));
-        spans![time(view, fault.began_us), literal(lasted), plain(&fault.text)]
+        let lasted = fault.ended.map_or_else(|| "until the end".to_owned(), |ended| duration(ended.since(fault.began)));
+        spans![time(view, fault.began), literal(lasted), plain(&fault.text)]
     });
     page.table(&["start", "duration", "description"], rows);
 }
@@ -110,15 +109,15 @@ pub(crate) fn page(recording: Recording, grammar: Grammar) -> String {
     let mut summary = vec![
         spans![
             "Recorded from ",
-            time(&view, first.now_us),
+            time(&view, first.now),
             " to ",
-            time(&view, view.now_us),
+            time(&view, view.now),
             if has_wall_clock(&view) { "; all times are in UTC" } else { "; all times are on the cluster's clock" }
         ],
         spans![literal(counted(view.nodes.len(), "node", "nodes"))],
     ];
-    if first.unix_us > 0 && !has_wall_clock(&view) {
-        let began = utc(Duration::from_micros(first.unix_us)).replace('T', " ");
+    if first.unix_time > UnixTime::ZERO && !has_wall_clock(&view) {
+        let began = utc(first.unix_time.since_start()).replace('T', " ");
         summary.push(spans!["The recording began at ", literal(began)]);
     }
     if view.pace != Pace::REAL {
@@ -135,14 +134,14 @@ pub(crate) fn page(recording: Recording, grammar: Grammar) -> String {
         .iter()
         .filter(|line| !line.is_from_journal && (line.milestone.is_some() || line.is_command));
     let mut events: Vec<_> = events.collect();
-    events.sort_by_key(|line| line.at_us);
+    events.sort_by_key(|line| line.at);
     let omitted = events.len().saturating_sub(EVENTS_MAX);
     page.heading(2, spans!["Events"]);
     if omitted > 0 {
         page.paragraph(spans!["Omitted the first ", literal(counted(omitted, "event", "events")), "."]);
     }
     page.list(events[omitted..].iter().map(|line| {
-        ListItem::new(spans![time(&view, line.at_us), " ", plain(line.milestone.as_ref().unwrap_or(&line.text))])
+        ListItem::new(spans![time(&view, line.at), " ", plain(line.milestone.as_ref().unwrap_or(&line.text))])
     }));
     page.to_markdown()
 }

@@ -156,8 +156,8 @@ impl Script {
                 for earlier in &mut self.unanswered {
                     earlier.is_overtaken = true;
                 }
-                self.lines.push(format!("# {}", clock(self.view.now_us)));
-                if matches!(operation, Operation::Load { duration_us: None, .. }) {
+                self.lines.push(format!("# {}", clock(self.view.now)));
+                if matches!(operation, Operation::Load { duration: None, .. }) {
                     self.lines.push("# differs: the load runs for a shorter time, so it writes less".to_owned());
                 }
                 if is_client(&operation) {

@@ -18,6 +18,7 @@ use crate::tui::elements::Tone;
 use crate::tui::flights::describe_message;
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
+use crate::util::time::{ClusterTime, UnixTime};
 
 /// The maximum number of views exported, which covers ten minutes of a busy cluster. Longer
 /// recordings are sampled evenly.
@@ -60,7 +61,8 @@ struct NodeHistory {
 
 #[derive(Clone, Debug, Serialize)]
 struct ReplayEvent {
-    us: u64,
+    #[serde(rename = "us")]
+    at: ClusterTime,
     text: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     cause: Option<String>,
@@ -74,7 +76,7 @@ struct ReplayEvent {
 
 /// A message as (send time, arrival time, sender, receiver, kind, description). The description is
 /// an index into the string table. The arrival time is `None` if the message was lost.
-type MessageRow = (u64, Option<u64>, String, String, &'static str, usize);
+type MessageRow = (ClusterTime, Option<ClusterTime>, String, String, &'static str, usize);
 
 /// The data that the HTML replay displays.
 #[derive(Clone, Debug, Serialize)]
@@ -90,11 +92,11 @@ pub(crate) struct ReplayData {
     #[serde(rename = "opens_ms")]
     initial_ms: u64,
     /// The start and end of each write outage, in cluster time.
-    outages: Vec<(u64, Option<u64>)>,
+    outages: Vec<(ClusterTime, Option<ClusterTime>)>,
     /// The Unix time at which the recording started.
     unix_ms: Option<u64>,
     /// The real time and the cluster time of each exported view.
-    clock: Vec<(u64, u64)>,
+    clock: Vec<(u64, ClusterTime)>,
     #[serde(rename = "words")]
     strings: Vec<String>,
     cluster: Vec<(u64, ClusterFrame)>,
@@ -102,11 +104,11 @@ pub(crate) struct ReplayData {
     events: Vec<ReplayEvent>,
     messages: Vec<MessageRow>,
     /// The cluster time, node and term of each change of leader.
-    leaders: Vec<(u64, String, u64)>,
+    leaders: Vec<(ClusterTime, String, u64)>,
     /// The start, end and description of each fault, in cluster time.
-    faults: Vec<(u64, Option<u64>, String)>,
+    faults: Vec<(ClusterTime, Option<ClusterTime>, String)>,
     /// The end of each leadership in `leaders`.
-    leader_ends: Vec<Option<u64>>,
+    leader_ends: Vec<Option<ClusterTime>>,
     outage_labels: Vec<String>,
     writes: Vec<WriteSpan>,
     /// The Unix time at cluster time zero, if times of day are shown.
@@ -183,15 +185,15 @@ fn push_if_changed<T: PartialEq>(changes: &mut Vec<(u64, T)>, at_ms: u64, now: T
 }
 
 /// Maps a message's send time, sender, receiver and kind to its arrival time and description.
-type SentMessages = BTreeMap<(u64, NodeId, NodeId, MessageKind), (Option<u64>, String)>;
+type SentMessages = BTreeMap<(ClusterTime, NodeId, NodeId, MessageKind), (Option<ClusterTime>, String)>;
 
 fn messages(sent: SentMessages, strings: &mut StringTable) -> Vec<MessageRow> {
     let is_routine = |kind: MessageKind| matches!(kind, MessageKind::Heartbeat | MessageKind::AppendEntriesReply);
     let is_over_limit = sent.len() > MESSAGES_MAX;
     let kept = sent.into_iter().filter(|((.., kind), _)| !is_over_limit || !is_routine(*kind));
     let mut all: Vec<MessageRow> = kept
-        .map(|((us, from, to, kind), (due_us, description))| {
-            (us, due_us, from.to_string(), to.to_string(), kind.name(), strings.intern(description))
+        .map(|((sent_at, from, to, kind), (due_at, description))| {
+            (sent_at, due_at, from.to_string(), to.to_string(), kind.name(), strings.intern(description))
         })
         .collect();
     let too_many = all.len().saturating_sub(MESSAGES_MAX);
@@ -236,7 +238,7 @@ impl ReplayData {
             replay.seek(Seek::By(at_ms.cast_signed() - replay.position().at_ms.cast_signed()));
             let view = replay.view();
             let at_ms = at_ms - first_ms;
-            clock.push((at_ms, view.now_us));
+            clock.push((at_ms, view.now));
             push_if_changed(&mut cluster, at_ms, cluster_frame(&view, &mut strings));
             let known: BTreeSet<_> = nodes.keys().copied().chain(view.nodes.iter().map(|node| node.id)).collect();
             for id in known {
@@ -245,15 +247,15 @@ impl ReplayData {
             }
             for node in &view.nodes {
                 for message in &node.sent {
-                    let key = (message.sent_us, node.id, message.to, message.kind);
-                    sent.entry(key).or_insert_with(|| (message.due_us, describe_message(message)));
+                    let key = (message.sent_at, node.id, message.to, message.kind);
+                    sent.entry(key).or_insert_with(|| (message.due_at, describe_message(message)));
                 }
             }
         }
         replay.seek(Seek::Last);
         let last = replay.view();
         let events = replay.events().lines.iter().filter(|line| !line.is_from_journal).map(|line| ReplayEvent {
-            us: line.at_us,
+            at: line.at,
             text: line.milestone.as_ref().unwrap_or(&line.text).clone(),
             cause: line.cause.clone(),
             tone: tone(line.tone),
@@ -264,17 +266,17 @@ impl ReplayData {
         let kept = events.enumerate().filter(|(index, event)| !event.routine || index + EVENTS_MAX >= all_events);
         let mut events: Vec<_> = kept.map(|(_, event)| event).collect();
         let messages = messages(sent, &mut strings);
-        events.sort_by_key(|event| event.us);
+        events.sort_by_key(|event| event.at);
         let past = &last.history;
         let leaders = past.leaders.iter();
         let faults = past.faults.iter();
         if at.is_none()
-            && let Some(us) = lanes::worst_moment(&last)
-            && let Some((ms, _)) = clock.iter().rfind(|(_, seen_us)| *seen_us <= us)
+            && let Some(worst) = lanes::worst_moment(&last)
+            && let Some((ms, _)) = clock.iter().rfind(|(_, seen)| *seen <= worst)
         {
             initial_ms = *ms;
         }
-        let began_us = clock.first().map_or(0, |(_, us)| *us);
+        let began = clock.first().map_or(ClusterTime::ZERO, |(_, at)| *at);
         Self {
             version: 1,
             omissions: omissions([
@@ -283,18 +285,19 @@ impl ReplayData {
                 (messages.len(), all_messages),
             ]),
             initial_ms,
-            outages: past.interruptions.iter().map(|item| (item.began_us, item.ended_us)).collect(),
+            outages: past.interruptions.iter().map(|item| (item.began, item.ended)).collect(),
             name: last.name.clone(),
             duration_ms: replay.position().last_ms - first_ms,
-            unix_ms: last.unix_us_at(began_us).map(|us| us / 1_000),
+            unix_ms: last.unix_time_at(began).map(UnixTime::as_millis),
             events,
             messages,
-            leaders: leaders.map(|item| (item.since_us, item.leader.to_string(), item.term.0)).collect(),
-            faults: faults.map(|item| (item.began_us, item.ended_us, item.text.clone())).collect(),
+            leaders: leaders.map(|item| (item.since, item.leader.to_string(), item.term.0)).collect(),
+            faults: faults.map(|item| (item.began, item.ended, item.text.clone())).collect(),
             writes: lanes::writes(&last),
             leader_ends: lanes::leader_ends(&last),
-            outage_labels: past.interruptions.iter().map(|outage| lanes::outage_label(outage, last.now_us)).collect(),
-            origin_unix_us: lanes::has_wall_clock(&last).then(|| last.unix_us.saturating_sub(last.now_us)),
+            outage_labels: past.interruptions.iter().map(|outage| lanes::outage_label(outage, last.now)).collect(),
+            origin_unix_us: lanes::has_wall_clock(&last)
+                .then(|| last.unix_time.as_micros().saturating_sub(last.now.as_micros())),
             nodes: nodes.into_iter().map(|(id, changes)| NodeHistory { id: id.to_string(), changes }).collect(),
             clock,
             cluster,

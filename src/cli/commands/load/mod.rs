@@ -197,7 +197,7 @@ pub async fn run(
     }
     session.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(arming_error)?;
     // Exclude the first election from the measurement. If no leader emerges, run the load anyway.
-    let wait = Operation::Wait { condition: Condition::Leader, timeout_us: request_timeout.as_micros() as u64 };
+    let wait = Operation::Wait { condition: Condition::Leader, timeout: request_timeout };
     let _ = session.request(wait, Some(request_timeout)).await;
     let workload = Arc::new(MixedWorkload {
         rate: arguments.rate,

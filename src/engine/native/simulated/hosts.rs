@@ -26,7 +26,7 @@ use crate::transport::clock::{ClockRate, ClusterClock};
 use crate::transport::faults::Rules;
 use crate::transport::mesh::Mesh;
 use crate::util::sync::lock;
-use crate::util::time::ClusterTime;
+use crate::util::time::{ClusterTime, RealTime};
 
 /// The interval between reports of dropped messages.
 const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -159,7 +159,7 @@ impl Inner {
     pub(super) fn crash(&mut self, node: NodeId) {
         let at_us = self.started.elapsed().as_micros() as u64;
         self.world.crash(node);
-        self.on_stopped(node, RunState::Crashed { at_us });
+        self.on_stopped(node, RunState::Crashed { at: RealTime::from_micros(at_us) });
     }
 
     /// Records that a node has stopped.
@@ -339,7 +339,7 @@ impl Inner {
             HostEventKind::Started => {}
             HostEventKind::Crashed => {
                 let at_us = self.started.elapsed().as_micros() as u64;
-                self.on_stopped(node, RunState::Crashed { at_us });
+                self.on_stopped(node, RunState::Crashed { at: RealTime::from_micros(at_us) });
             }
             HostEventKind::Planned(fault) => self.planned.push((at_us, fault)),
             HostEventKind::Halted(message, halt_reason) => self.on_halted(node, message, halt_reason),

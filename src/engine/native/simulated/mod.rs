@@ -48,7 +48,7 @@ use crate::transport::faults::Rules;
 use crate::transport::mesh::{Mesh, QUEUE_CAPACITY};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
-use crate::util::time::ClusterDuration;
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 use hosts::{Host, Inner, Shared};
 
 /// The name of the cluster.
@@ -100,20 +100,20 @@ impl SessionClock for SimulatedClock {
         Instant::now()
     }
 
-    fn unix_us(&self) -> u64 {
-        START_UNIX_US + self.started.elapsed().as_micros() as u64
+    fn unix_time(&self) -> UnixTime {
+        UnixTime::from_micros(START_UNIX_US) + self.started.elapsed()
     }
 
     fn sleep_until(&self, at: Instant) -> BoxFuture<'static, ()> {
         Box::pin(tokio::time::sleep_until(at))
     }
 
-    fn cluster_now(&self) -> (u64, bool) {
+    fn cluster_now(&self) -> (ClusterTime, bool) {
         self.clock.cluster_now()
     }
 
-    fn cluster_sleep_until(&self, at_us: u64) -> BoxFuture<'static, ()> {
-        SessionClock::cluster_sleep_until(&self.clock, at_us)
+    fn cluster_sleep_until(&self, at: ClusterTime) -> BoxFuture<'static, ()> {
+        SessionClock::cluster_sleep_until(&self.clock, at)
     }
 
     fn to_real(&self, duration: ClusterDuration) -> Duration {

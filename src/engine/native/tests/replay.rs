@@ -12,6 +12,7 @@ use crate::support::session::TestSession;
 use crate::support::wait::TIMEOUT;
 use crate::util::sweep::sweep;
 use crate::util::sync::lock;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// Runs are compared for this many microseconds of cluster time.
 const COMPARED_US: u64 = 1_500_000;
@@ -38,7 +39,7 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
                 }
             }
         }
-        while view.borrow().now_us < COMPARED_US + 100_000 {
+        while view.borrow().now < ClusterTime::from_micros(COMPARED_US + 100_000) {
             tokio::select! {
                 seen = channels.observations.recv() => match seen.expect("the session should be open") {
                     Observation::Event(event) => reported.push(event),
@@ -55,7 +56,7 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
     drop(channels);
     assert_eq!(guard.join().await, None);
     let run = lock(&run)[0].1.clone();
-    let early = reported.iter().filter(|event| event.at_us < COMPARED_US);
+    let early = reported.iter().filter(|event| event.at < ClusterTime::from_micros(COMPARED_US));
     (early.map(|event| format!("{event:?}")).collect(), run)
 }
 
@@ -101,15 +102,15 @@ fn message(answer: &Answer) -> &str {
 async fn rewind_creates_an_independent_branch() {
     let mut cluster = simulated(3);
     cluster.request_all_ok(&["wait leader", "submit SET a 1"]).await;
-    let before_us = cluster.until("a write is applied", |view| view.clients.applied == 1).await.now_us;
+    let before = cluster.until("a write is applied", |view| view.clients.applied == 1).await.now;
     cluster.request_all_ok(&["submit SET a 2", "wait converged"]).await;
-    let back = cluster.request_ok(&format!("rewind {before_us}us other")).await;
+    let back = cluster.request_ok(&format!("rewind {}us other", before.as_micros())).await;
     assert!(message(&back).contains("on other") && message(&back).contains("main is kept"), "{back:?}");
     let view = cluster.until("the other branch is seen", |view| view.branch == "other").await;
-    assert!(view.now_us < before_us + 1_000_000, "{} {before_us}", view.now_us);
+    assert!(view.now < before + ClusterDuration::from_secs(1), "{:?} {before:?}", view.now);
     assert_eq!(cluster.value("read a").await, "1");
     cluster.request_all_ok(&["submit SET a 3", "wait converged"]).await;
-    cluster.until("the events are reported", |view| view.now_us > before_us + 500_000).await;
+    cluster.until("the events are reported", |view| view.now > before + ClusterDuration::from_millis(500)).await;
     let compared = cluster.request_ok("compare main").await;
     let expected = ["events are the same", "on other at", "on main at"];
     assert!(expected.iter().all(|word| message(&compared).contains(word)), "{compared:?}");
@@ -164,11 +165,11 @@ async fn breakpoint_stops_the_clock_and_step_advances_it() {
     assert!(view.leader().is_none_or(|leader| !leader.is_running()), "the election should be undecided");
     let mut votes = 0;
     for _ in 0..40 {
-        let before_us = cluster.view().now_us;
+        let before = cluster.view().now;
         let step = cluster.request_ok("step").await;
         assert!(message(&step).starts_with("stopped at"), "{step:?}");
         votes += u64::from(message(&step).contains("RequestVote"));
-        assert!(cluster.view().now_us <= before_us + 1_000_000, "a step is short");
+        assert!(cluster.view().now <= before + ClusterDuration::from_secs(1), "a step is short");
     }
     assert!(votes >= 2, "the steps should show a vote request and its reply");
     assert!(
@@ -304,8 +305,12 @@ mod helpers {
         let view = cluster.until("the clock is stopped", |view| view.stopped).await;
         // The console's own checker may list the same conflict under another rule.
         let reported: Vec<_> = view.safety.violations().map(|rule| rule.verdict.to_string()).collect();
-        println!("seed {seed} at {at_us} us: {violation}; on the screen at {} us: {reported:?}", view.now_us);
-        assert!(view.now_us.abs_diff(at_us) < 20_000, "{} {at_us}", view.now_us);
+        println!("seed {seed} at {at_us} us: {violation}; on the screen at {:?}: {reported:?}", view.now);
+        assert!(
+            view.now.abs_diff(ClusterTime::from_micros(at_us)) < ClusterDuration::from_millis(20),
+            "{:?} {at_us}",
+            view.now
+        );
         assert!(reported.iter().any(|reported| reported.contains(&violation)), "{violation}: {:#?}", view.safety);
     }
 }

@@ -297,8 +297,8 @@ async fn write_across_a_rewind(seed: u64) {
     let (session, guard, _) = started.expect("the cluster should start");
     let mut demo = TestSession::new((session, guard));
     demo.request_all_ok(&["wait leader", "submit INCR n"]).await;
-    let before_us = demo.until("the first write", |view| view.clients.applied == 1).await.now_us;
-    demo.request_all_ok(&["submit INCR n", "submit INCR n", &format!("rewind {before_us}us other")]).await;
+    let before = demo.until("the first write", |view| view.clients.applied == 1).await.now;
+    demo.request_all_ok(&["submit INCR n", "submit INCR n", &format!("rewind {}us other", before.as_micros())]).await;
     assert_eq!(demo.value("submit INCR n").await, "2", "seed {seed}");
     demo.request_ok("branch main").await;
     assert_eq!(demo.value("submit INCR n").await, "4", "seed {seed}");

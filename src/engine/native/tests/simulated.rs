@@ -8,6 +8,7 @@ use crate::model::{Answer, Operation, RunState, grammar, narrate};
 use crate::raft::NodeId;
 use crate::server::Timing;
 use crate::session::{Guard, Session};
+use crate::util::time::RealTime;
 
 fn spec(nodes: u64, seed: u64) -> Spec {
     Spec { seed, timing: Timing::PROCESS, link_delay_us: 200, ..Spec::new(nodes).real_time() }
@@ -74,8 +75,8 @@ async fn paused_node_stops_reporting_and_invalid_command_is_refused() {
     operate(&mut session, &[("wait leader", "leads"), ("pause n1", "frozen"), ("load 10/s 5s", "applied")]).await;
     let view = session.view.borrow().clone();
     let paused = view.node(NodeId(1)).expect("the node should be a member");
-    let age_us = paused.connection.as_ref().and_then(|reach| reach.age_us);
-    assert!(paused.run_state == RunState::Paused && age_us > Some(4_000_000), "{age_us:?}");
+    let age_us = paused.connection.as_ref().and_then(|reach| reach.age);
+    assert!(paused.run_state == RunState::Paused && age_us > Some(Duration::from_secs(4)), "{age_us:?}");
     let garbage = Operation::Submit { command: bytes::Bytes::from_static(b"\xff\xff"), via: None };
     let answer = session.request(garbage, None).await.expect("the session should be open");
     assert!(
@@ -199,7 +200,7 @@ mod sweeps {
         operate(&mut session, &[("crash leader", "crashed"), ("wait leader", "leads term")]).await;
         let view = session.view.borrow().clone();
         assert_ne!(view.leader().map(|leader| leader.id), before);
-        assert!(view.real_us > 60_000_000, "a minute has passed for the session");
+        assert!(view.real_now > RealTime::from_secs(60), "a minute has passed for the session");
         assert!(began.elapsed().as_secs() < 60, "less than a minute of real time should pass");
         drop(session);
         assert_eq!(guard.join().await, None);

@@ -21,10 +21,11 @@ use crate::model::confirmation::Confirmation;
 use crate::model::event::{POLLED_LEADER, POLLED_TERM};
 use crate::model::growth::Growth;
 use crate::model::lag_trend::{LagTrend, Positions};
-use crate::model::timing::{SECOND_LOOK_US, STUCK_US};
+use crate::model::timing::{SECOND_LOOK, STUCK_TIME};
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::{Epoch, NodeId, Role};
 use crate::util::text::{clip, safe};
+use crate::util::time::{ClusterTime, RealTime};
 
 /// The window for the commit rate.
 const RATE_WINDOW_US: u64 = 2_000_000;
@@ -319,11 +320,11 @@ impl MemberTracker {
         let slot = &mut self.slots[source];
         slot.began_us = slot.pending_us.take().unwrap_or(now_us);
         slot.ended_us = now_us;
-        slot.confirmation.look(now_us);
+        slot.confirmation.look(ClusterTime::from_micros(now_us));
         if let Ok(reading) = &mut result {
             reading
                 .problems
-                .retain(|(cause, _)| !cause.needs_second_look() || slot.confirmation.confirms(*cause, SECOND_LOOK_US));
+                .retain(|(cause, _)| !cause.needs_second_look() || slot.confirmation.confirms(*cause, SECOND_LOOK));
         }
         let has_failed = result.as_ref().map_or(true, |reading| matches!(reading.probe, Some(Err(_))));
         slot.failing_us = has_failed.then(|| slot.failing_us.unwrap_or(slot.began_us));
@@ -393,7 +394,7 @@ impl MemberTracker {
             }
         }
         if let Some((bytes, _)) = reading.database {
-            history.sizes.add(now_us, bytes);
+            history.sizes.add(RealTime::from_micros(now_us), bytes);
         }
         let first_us = now_us.saturating_sub(reading.behind_us.unwrap_or(0));
         if let Some(position) = reading.position.filter(|_| self.position_source() == Some(source)) {
@@ -438,12 +439,15 @@ impl MemberTracker {
             directory.leader_commit = Some(LeaderCommit { group, index, read_us: now_us });
         }
         let is_ahead = |leader: LeaderCommit| {
-            leader.group == group && leader.index > index && leader.read_us + STUCK_US / 2 > now_us
+            leader.group == group && leader.index > index && leader.read_us + STUCK_TIME.as_micros() / 2 > now_us
         };
         if let Some(leader) = directory.leader_commit
             && is_ahead(leader)
         {
-            self.history.lag = LagTrend::follow(trend, Positions { at_us: now_us, own: index, leader: leader.index });
+            self.history.lag = LagTrend::follow(
+                trend,
+                Positions { at: ClusterTime::from_micros(now_us), own: index, leader: leader.index },
+            );
             self.history.behind = before.filter(|(former, _)| *former == index).or(Some((index, first_us)));
         }
     }
@@ -621,7 +625,7 @@ impl MemberTracker {
         let followers = position.and_then(|position| position.followers.as_ref());
         let is_silent = |id: &str| {
             let traffic = history.counters.as_ref().and_then(|counters| counters.traffic(id, NodeId(0), now_us));
-            traffic.is_some_and(|traffic| traffic.silent_us > 0)
+            traffic.is_some_and(|traffic| !traffic.silence.is_zero())
         };
         let is_unlisted =
             followers.zip(history.members.as_ref()).is_some_and(|(all, (listed, _))| all.len() + 1 != listed.len());

@@ -1,5 +1,7 @@
 //! Builds the report of a member from its readings and their history.
 
+use std::time::Duration;
+
 use super::{Contact, MemberTracker, Slot, SourceRole, text};
 use crate::engine::polled::addresses::Location;
 use crate::engine::polled::counters::Counters;
@@ -7,13 +9,14 @@ use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::RaftPosition;
 use crate::model::exchange::Member;
 use crate::model::lag_trend::LagTrend;
-use crate::model::timing::{LONGEST_ELECTION, STUCK_US, WARM_UP};
+use crate::model::timing::{LONGEST_ELECTION, STUCK_TIME, WARM_UP};
 use crate::model::{
     Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, Figures, FollowerProgress, Latency, LinkTraffic,
-    NodeEnvironment, NodeReport, Polling, ReadProbe, RunState, STALE_US, SourceStatus, Vitals,
+    NodeEnvironment, NodeReport, Polling, ReadProbe, RunState, STALE_AGE, SourceStatus, Vitals,
 };
 use crate::raft::{Configuration, Index, LogPosition, NodeId, Role, Term};
 use crate::session::member::{MemberIdentity, MemberState, PolledState};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime, Span};
 
 impl MemberTracker {
     /// Returns the member's identity and state, or `None` if the member is not responding.
@@ -55,7 +58,7 @@ impl MemberTracker {
             run_state: if self.is_sealed() { RunState::Sealed } else { RunState::Running },
             report: Some(report),
             native: None,
-            now_us,
+            now: ClusterTime::from_micros(now_us),
             faults: Vec::new(),
             links: Vec::new(),
             alarms: self.alarms(id, ended_us, directory),
@@ -96,7 +99,13 @@ impl MemberTracker {
                 state.guessed.push(id);
             }
             let contact = |slot: &Slot| {
-                Some((id, slot.reading()?.peers.get(*native_id)?.aged(now_us.saturating_sub(slot.began_us))))
+                Some((
+                    id,
+                    slot.reading()?
+                        .peers
+                        .get(*native_id)?
+                        .aged(ClusterDuration::from_micros(now_us.saturating_sub(slot.began_us))),
+                ))
             };
             state.peers.extend(self.slots.iter().find_map(contact));
         }
@@ -113,7 +122,7 @@ impl MemberTracker {
         let mut counted = self.history.counters.as_ref().and_then(|counters| counters.traffic(native_id, peer, now_us));
         // A peer owed no messages before it was added.
         if let (Some(link), Some(added_us)) = (&mut counted, self.history.added_us.get(native_id)) {
-            link.silent_us = link.silent_us.min(now_us.saturating_sub(*added_us));
+            link.silence = link.silence.min(ClusterDuration::from_micros(now_us.saturating_sub(*added_us)));
         }
         if position.leader_silent_us.is_none() {
             return counted;
@@ -125,9 +134,9 @@ impl MemberTracker {
             peer,
             received_bytes,
             sent_bytes,
-            silent_us: age_us.unwrap_or(0),
-            received_within_us: age_us,
-            sending_us: age_us.unwrap_or(0),
+            silence: ClusterDuration::from_micros(age_us.unwrap_or(0)),
+            received_within: age_us.map(ClusterDuration::from_micros),
+            sending_for: ClusterDuration::from_micros(age_us.unwrap_or(0)),
         })
     }
 
@@ -195,9 +204,9 @@ impl MemberTracker {
                 next_index: follower.next_index.map(Index),
                 mode: follower.mode,
                 in_flight: None,
-                silent_us: follower.silent_us.or_else(|| {
+                silence: follower.silent_us.map(ClusterDuration::from_micros).or_else(|| {
                     let link = traffic.iter().find(|link| link.peer == id && position.leader_silent_us.is_none())?;
-                    Some(link.silent_us.min(led_us))
+                    Some(link.silence.min(ClusterDuration::from_micros(led_us)))
                 }),
                 snapshot: None,
                 counted: true,
@@ -222,7 +231,7 @@ impl MemberTracker {
             Alarm::of_kind(node, it.kind.clone(), text(&it.text))
         };
         let expiry = self.first(|reading| reading.certificate_warning.clone());
-        let stuck = self.history.behind.filter(|(_, since_us)| since_us + STUCK_US <= read_us);
+        let stuck = self.history.behind.filter(|(_, since_us)| since_us + STUCK_TIME.as_micros() <= read_us);
         let stuck = stuck.map(|(index, _)| {
             (Cause::Stuck, format!("it stays at entry {index}, although the leader has committed more"))
         });
@@ -246,45 +255,56 @@ impl MemberTracker {
         let counters = history.counters.as_ref();
         let rate = history.commits.front().zip(history.commits.back()).filter(|(old, new)| new.0 > old.0);
         Vitals {
-            election_timeout_us: Some(self.election_timeout_us()),
-            since_leader_us: match history.leaderless_since_us {
-                Some(since_us) => Some(read_us.saturating_sub(since_us)).max(position.leader_silent_us),
+            election_timeout: Some(self.election_timeout()),
+            since_leader: match history.leaderless_since_us {
+                Some(since_us) => Some(read_us.saturating_sub(since_us))
+                    .max(position.leader_silent_us)
+                    .map(ClusterDuration::from_micros),
                 None if position.role != Role::Leader && position.leader_silent_us.is_some() => {
-                    position.leader_silent_us
+                    position.leader_silent_us.map(ClusterDuration::from_micros)
                 }
-                None => (position.reports_leader || position.role == Role::Leader).then_some(0),
+                None => (position.reports_leader || position.role == Role::Leader).then_some(ClusterDuration::ZERO),
             },
-            in_role_us: Some(now_us.saturating_sub(history.role_since_us)),
+            in_role_for: Some(ClusterDuration::from_micros(now_us.saturating_sub(history.role_since_us))),
             backlog: match history.backlog {
-                Some((_, since_us)) => Backlog::Waiting(read_us.saturating_sub(since_us)),
+                Some((_, since_us)) => Backlog::Waiting(ClusterDuration::from_micros(read_us.saturating_sub(since_us))),
                 None if position.has_lease || (position.last.is_some() && position.commit.is_some()) => Backlog::Empty,
                 None => Backlog::Unknown,
             },
-            unsynced_us: history.stuck.and_then(|(_, since_us)| counters?.without_sync_us(since_us)),
+            unsynced_for: history
+                .stuck
+                .and_then(|(_, since_us)| counters?.without_sync_us(since_us))
+                .map(Duration::from_micros),
             sync: counters.map(Counters::sync_latency).unwrap_or_default(),
-            recent_sync_us: counters.and_then(Counters::recent_sync_us),
+            recent_sync: counters.and_then(Counters::recent_sync_us).map(Duration::from_micros),
             applied_per_second: rate
                 .map(|(old, new)| new.1.saturating_sub(old.1) as f32 * 1e6 / (new.0 - old.0) as f32),
             apply_latency: Latency::default(),
             database: self.database(now_us),
             read_probe: self.read_probe(now_us),
             traffic: Vec::new(),
-            leaders_seen: counters.and_then(|counters| counters.last.leaders_seen.zip(counters.last.uptime_us)),
+            leaders_seen: counters.and_then(|counters| {
+                counters.last.leaders_seen.zip(counters.last.uptime_us.map(ClusterDuration::from_micros))
+            }),
             pre_vote: self.first(|reading| reading.pre_vote),
             polling: Some(self.polling(now_us)),
             figures: self.figures(now_us),
         }
     }
 
+    fn election_timeout(&self) -> ClusterDuration {
+        ClusterDuration::from_micros(self.election_timeout_us())
+    }
+
     fn figures(&self, now_us: u64) -> Figures {
         // While a call hangs, the figures of the call before it no longer describe the member.
-        let is_current = |slot: &&Slot| slot.pending_us.is_none_or(|since_us| now_us < since_us + STALE_US);
+        let is_current = |slot: &&Slot| slot.pending_us.is_none_or(|since_us| now_us < since_us + STALE_AGE.micros());
         self.slots.iter().rev().filter(is_current).flat_map(|slot| slot.rates.figures.clone()).collect()
     }
 
     fn database(&self, now_us: u64) -> Option<DatabaseSize> {
         let (bytes, in_use_bytes) = self.first(|reading| reading.database)?;
-        let growth = self.history.sizes.sustained(now_us, bytes);
+        let growth = self.history.sizes.sustained(RealTime::from_micros(now_us), bytes);
         Some(DatabaseSize { bytes, in_use_bytes, quota_bytes: self.first(|reading| reading.quota_bytes), growth })
     }
 
@@ -293,10 +313,11 @@ impl MemberTracker {
     fn read_probe(&self, now_us: u64) -> Option<ReadProbe> {
         let slot = self.with_role(SourceRole::Probe).next().filter(|slot| slot.error().is_none())?;
         let for_us = slot.failing_us.or(slot.pending_us).map_or(0, |since_us| now_us.saturating_sub(since_us));
-        let is_long = for_us > LONGEST_ELECTION.of(self.election_timeout_us());
+        let lasted = ClusterDuration::from_micros(for_us);
+        let is_long = lasted > LONGEST_ELECTION.of(self.election_timeout());
         match slot.reading().and_then(|reading| reading.probe.as_ref()) {
             Some(Err(message)) => is_long.then(|| ReadProbe::Failed { message: text(message) }),
-            _ if is_long => Some(ReadProbe::Waiting { for_us }),
+            _ if is_long => Some(ReadProbe::Waiting { lasted }),
             Some(Ok(())) => Some(ReadProbe::Ok),
             None => None,
         }
@@ -304,7 +325,7 @@ impl MemberTracker {
 
     fn polling(&self, now_us: u64) -> Polling {
         let history = &self.history;
-        let needed_us = WARM_UP.of(self.election_timeout_us());
+        let needed_us = WARM_UP.of(self.election_timeout()).as_micros();
         let has_failed = self.with_role(SourceRole::Counters).all(|slot| slot.error().is_some());
         let counters = history.counters.as_ref();
         let source = |slot: &Slot| SourceStatus {
@@ -320,13 +341,15 @@ impl MemberTracker {
         let warning = too_old.as_deref().or_else(|| self.first(|reading| reading.warning.as_deref()));
         let advice = self.first(|reading| reading.setting_advice.as_deref());
         Polling {
-            interval_us: self.spec.interval_us,
+            interval: Duration::from_micros(self.spec.interval_us),
             is_warm: (has_enough_samples || !needs_samples)
                 && self.with_role(SourceRole::Details).all(|slot| slot.last.is_some())
                 && !(0..self.slots.len()).any(|source| self.has_doubt(source)),
-            counters_age_us: counters.map(|counters| now_us.saturating_sub(counters.last_us)),
+            counters_age: counters
+                .map(|counters| now_us.saturating_sub(counters.last_us))
+                .map(ClusterDuration::from_micros),
             sources: self.slots.iter().map(source).collect(),
-            uptime_us: counters.and_then(|counters| counters.last.uptime_us),
+            uptime: counters.and_then(|counters| counters.last.uptime_us).map(ClusterDuration::from_micros),
             started_unix_ms: counters.and_then(|counters| counters.last.started_unix_ms),
             is_about_setting: warning.is_none() && advice.is_some(),
             warning: warning.or(advice).map(text),

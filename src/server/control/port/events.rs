@@ -76,7 +76,7 @@ impl EventBus {
         }
         let number = self.0.number.fetch_add(1, Ordering::Relaxed) + 1;
         // Sending fails if there are no subscribers, which is fine.
-        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at_us: at.as_micros(), kind }));
+        let _ = self.0.sender.send(Arc::new(ClusterEvent { number, at, kind }));
     }
 
     /// Sends the node's state to consoles immediately. Call this after the node has published a

@@ -30,15 +30,21 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
 use crate::tui::widgets::text::{Span, span, spans_width, width};
 use crate::tui::widgets::writer::LineWriter;
+use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::exact_duration;
 
-const MINUTE_US: u64 = 60_000_000;
+const MINUTE: ClusterDuration = ClusterDuration::from_secs(60);
 
 /// The time spans that the charts can cover. Only the user chooses the last one.
-const SPANS_US: [u64; 4] = [MINUTE_US, 5 * MINUTE_US, 15 * MINUTE_US, 60 * MINUTE_US];
+const SPANS: [ClusterDuration; 4] = [
+    MINUTE,
+    ClusterDuration::from_secs(5 * 60),
+    ClusterDuration::from_secs(15 * 60),
+    ClusterDuration::from_secs(60 * 60),
+];
 
 /// Charts with fewer samples than this have just begun.
-const BEGINNING_US: u64 = 10_000_000;
+const BEGINNING: ClusterDuration = ClusterDuration::from_secs(10);
 
 /// The colors of the lanes. Red and yellow are left for problems.
 const LANE_SLOTS: [Slot; 5] = [Slot::Info, Slot::Candidate, Slot::Ok, Slot::Leader, Slot::Hint];
@@ -51,7 +57,7 @@ const VALUE_WIDTH: u16 = 15;
 pub struct ChartsPanel {
     pub(crate) trends: Arc<Trends>,
     groups: Arc<GroupTrends>,
-    /// An index into `SPANS_US`. If `None`, the span grows with the session.
+    /// An index into `SPANS`. If `None`, the span grows with the session.
     span: Option<usize>,
 }
 
@@ -59,25 +65,29 @@ impl ChartsPanel {
     /// Takes a sample of `view` if one is due. `keeps_all` retains samples for a replay.
     pub(crate) fn observe(&mut self, view: &ClusterView, keeps_all: bool) {
         if self.trends.is_due(view) {
-            let keep_us = if keeps_all { u64::MAX } else { SPANS_US[SPANS_US.len() - 1] };
-            Arc::make_mut(&mut self.trends).record(view, keep_us);
+            let retention = if keeps_all { ClusterDuration::MAX } else { SPANS[SPANS.len() - 1] };
+            Arc::make_mut(&mut self.trends).record(view, retention);
         }
     }
 
     /// Takes a sample of a new survey of the cluster's Raft groups.
-    pub(crate) fn observe_groups(&mut self, list: &Arc<GroupList>, now_us: u64) {
-        Arc::make_mut(&mut self.groups).record(list, now_us, SPANS_US[SPANS_US.len() - 1]);
+    pub(crate) fn observe_groups(&mut self, list: &Arc<GroupList>, now: ClusterTime) {
+        Arc::make_mut(&mut self.groups).record(list, now, SPANS[SPANS.len() - 1]);
     }
 
-    fn span(&self, now_us: u64) -> usize {
-        let watched_us = self.trends.between(0, now_us).next().map_or(0, |first| now_us - first.at_us);
+    fn span(&self, now: ClusterTime) -> usize {
+        let watched = self
+            .trends
+            .between(ClusterTime::ZERO, now)
+            .next()
+            .map_or(ClusterDuration::ZERO, |first| now.since(first.at));
         // Wait until the samples fill most of the next span.
-        self.span.unwrap_or_else(|| SPANS_US.partition_point(|us| 3 * us < watched_us).min(SPANS_US.len() - 2))
+        self.span.unwrap_or_else(|| SPANS.partition_point(|span| 3 * *span < watched).min(SPANS.len() - 2))
     }
 
     /// Selects a longer span if `by` is positive, and a shorter one if it is negative.
-    pub(crate) fn change_span(&mut self, now_us: u64, by: isize) {
-        self.span = Some(self.span(now_us).saturating_add_signed(by).min(SPANS_US.len() - 1));
+    pub(crate) fn change_span(&mut self, now: ClusterTime, by: isize) {
+        self.span = Some(self.span(now).saturating_add_signed(by).min(SPANS.len() - 1));
     }
 }
 
@@ -93,14 +103,14 @@ fn member_style(state: &State, theme: &Theme, id: NodeId) -> Style {
 fn window(state: &State) -> Window<'_> {
     let panel = &state.panels.charts;
     let view = &state.view;
-    let span_us = SPANS_US[panel.span(view.now_us)];
-    let from_us = view.now_us.saturating_sub(span_us);
+    let span = SPANS[panel.span(view.now)];
+    let from = view.now.saturating_sub(span);
     Window {
         view,
         members: nodes::sorted_nodes(state),
-        span_us,
-        samples: panel.trends.between(from_us, view.now_us).collect(),
-        group_samples: panel.groups.between(from_us, view.now_us).collect(),
+        span,
+        samples: panel.trends.between(from, view.now).collect(),
+        group_samples: panel.groups.between(from, view.now).collect(),
     }
 }
 
@@ -114,7 +124,7 @@ fn ranked_plots(state: &State, window: &Window<'_>) -> Vec<Plot> {
 pub(crate) fn show_something(state: &State) -> bool {
     let window = window(state);
     let Some(first) = window.samples.first() else { return false };
-    if window.view.now_us < first.at_us + BEGINNING_US {
+    if window.view.now < first.at + BEGINNING {
         return false;
     }
     let leader = |sample: &TrendSample| sample.leader.map(|(id, _)| id);
@@ -128,8 +138,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         return;
     }
     let window = window(state);
-    let span_us = window.span_us;
-    let title = format!("Last {} min", span_us / MINUTE_US);
+    let span = window.span;
+    let title = format!("Last {} min", span / MINUTE);
     let inner = inset(areas.inner(areas.charts));
     let is_tall = inner.height >= CHARTS_MIN;
     let note =
@@ -162,7 +172,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     }
     LineWriter::new(buf, leaders, 0, state).write("leader", theme.style(Slot::Muted));
     draw_leaders(state, theme, &window, Rect { x: bars.x, width: bars.width, ..leaders }, buf);
-    draw_axis(state, theme, span_us, Rect { x: bars.x, width: bars.width, ..axis }, buf);
+    draw_axis(state, theme, span, Rect { x: bars.x, width: bars.width, ..axis }, buf);
 }
 
 /// Returns as much of the legend as fits in `columns`.
@@ -247,19 +257,19 @@ fn draw_leaders(state: &State, theme: &Theme, window: &Window<'_>, area: Rect, b
     }
     let glyphs = state.glyphs();
     let row = area.y;
-    let now_us = window.view.now_us;
-    let column = |at_us| window.column(at_us, area.width);
+    let now = window.view.now;
+    let column = |at| window.column(at, area.width);
     let mut leaders = vec![None; usize::from(area.width)];
     let mut elections = Vec::new();
     let mut previous: Option<(NodeId, Option<Term>)> = None;
-    for (sample, end_us) in window.stretches() {
+    for (sample, end) in window.stretches() {
         let Some((id, term)) = sample.leader else { continue };
-        leaders[column(sample.at_us)..=column(end_us)].fill(Some(id));
+        leaders[column(sample.at)..=column(end)].fill(Some(id));
         let is_new = |(old, old_term): (NodeId, Option<Term>)| {
             old != id || old_term.zip(term).is_some_and(|(was, is)| was != is)
         };
         if previous.replace((id, term)).is_some_and(is_new) {
-            elections.push(column(sample.at_us));
+            elections.push(column(sample.at));
         }
     }
     for x in elections {
@@ -267,9 +277,9 @@ fn draw_leaders(state: &State, theme: &Theme, window: &Window<'_>, area: Rect, b
         leaders[x].take();
     }
     for outage in &state.view.history.interruptions {
-        let ended_us = outage.ended_us.unwrap_or(now_us);
-        if ended_us.saturating_add(window.span_us) >= now_us {
-            for x in column(outage.began_us)..=column(ended_us) {
+        let ended = outage.ended.unwrap_or(now);
+        if ended + window.span >= now {
+            for x in column(outage.began)..=column(ended) {
                 buf[(area.x + x as u16, row)].set_symbol(glyphs.bad).set_style(theme.style(Slot::Bad));
                 leaders[x].take();
             }
@@ -288,18 +298,18 @@ fn draw_leaders(state: &State, theme: &Theme, window: &Window<'_>, area: Rect, b
     }
 }
 
-fn draw_axis(state: &State, theme: &Theme, span_us: u64, area: Rect, buf: &mut Buffer) {
+fn draw_axis(state: &State, theme: &Theme, span: ClusterDuration, area: Rect, buf: &mut Buffer) {
     let muted = theme.style(Slot::Muted);
     let ticks: u16 = if area.width < 30 {
         1
-    } else if span_us == 5 * MINUTE_US {
+    } else if span == 5 * MINUTE {
         5
     } else {
         3
     };
     let mut writer = LineWriter::new(buf, area, 0, state);
     for tick in 0..ticks {
-        let ago = exact_duration(span_us / u64::from(ticks) * u64::from(ticks - tick));
+        let ago = exact_duration(span / u64::from(ticks) * u64::from(ticks - tick));
         writer.advance_to(area.x + area.width.saturating_mul(tick) / ticks).write(&format!("-{ago}"), muted);
     }
     writer.advance_to(area.right().saturating_sub(3)).write("now", muted);

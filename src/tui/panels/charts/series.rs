@@ -5,30 +5,36 @@ use crate::insight::trends::{self, Metric, TrendSample};
 use crate::model::{ClusterView, NodeView, Unit};
 use crate::raft::NodeId;
 use crate::util::text::safe;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// A sample stands for the time until the next one, but no longer than this.
-pub(super) const GAP_US: u64 = 6_000_000;
+pub(super) const GAP_MAX: ClusterDuration = ClusterDuration::from_secs(6);
 
 /// The time that the charts cover, and its samples.
 pub(super) struct Window<'a> {
     pub(super) view: &'a ClusterView,
     pub(super) members: Vec<&'a NodeView>,
-    pub(super) span_us: u64,
+    pub(super) span: ClusterDuration,
     pub(super) samples: Vec<&'a TrendSample>,
     pub(super) group_samples: Vec<&'a GroupSample>,
 }
 
 impl Window<'_> {
     /// Maps a time to one of `columns` positions on the time axis.
-    pub(super) fn column(&self, at_us: u64, columns: u16) -> usize {
-        let elapsed_us = self.span_us.saturating_sub(self.view.now_us.saturating_sub(at_us));
-        usize::from(((elapsed_us * u64::from(columns) / self.span_us) as u16).min(columns.saturating_sub(1)))
+    pub(super) fn column(&self, at: ClusterTime, columns: u16) -> usize {
+        let elapsed = self.span.saturating_sub(self.view.now.since(at));
+        usize::from(((elapsed * u64::from(columns) / self.span) as u16).min(columns.saturating_sub(1)))
     }
 
     /// Returns each sample with the end of the time for which it stands.
-    pub(super) fn stretches(&self) -> impl Iterator<Item = (&TrendSample, u64)> {
-        let next_us = self.samples.iter().skip(1).map(|next| next.at_us - 1).chain([self.view.now_us]);
-        self.samples.iter().zip(next_us).map(|(sample, us)| (*sample, us.min(sample.at_us.saturating_add(GAP_US))))
+    pub(super) fn stretches(&self) -> impl Iterator<Item = (&TrendSample, ClusterTime)> {
+        let ends = self
+            .samples
+            .iter()
+            .skip(1)
+            .map(|next| next.at.saturating_sub(ClusterDuration::from_micros(1)))
+            .chain([self.view.now]);
+        self.samples.iter().zip(ends).map(|(sample, end)| (*sample, end.min(sample.at + GAP_MAX)))
     }
 
     /// Returns whether any member has a value of `metric`.
@@ -40,8 +46,8 @@ impl Window<'_> {
 
 /// A value, and the time in which it held.
 struct Point {
-    from_us: u64,
-    to_us: u64,
+    from: ClusterTime,
+    to: ClusterTime,
     value: f64,
 }
 
@@ -57,9 +63,9 @@ pub(super) struct Lane {
 impl Lane {
     fn of_member(window: &Window<'_>, node: &NodeView, metric: Metric) -> Self {
         let mut points = Vec::new();
-        for (sample, to_us) in window.stretches() {
+        for (sample, to) in window.stretches() {
             if let Some(value) = sample.value(node.id, metric) {
-                points.push(Point { from_us: sample.at_us, to_us, value });
+                points.push(Point { from: sample.at, to, value });
             }
         }
         Self {
@@ -75,7 +81,7 @@ impl Lane {
         let mut points = Vec::new();
         for sample in &window.group_samples {
             if let Some(value) = sample.groups.iter().find(|group| group.name == newest.name).and_then(read) {
-                points.push(Point { from_us: sample.from_us, to_us: sample.to_us, value });
+                points.push(Point { from: sample.from, to: sample.to, value });
             }
         }
         Self { name: safe(&newest.name), member: None, current: read(newest), quota: None, points }
@@ -89,7 +95,7 @@ impl Lane {
     pub(super) fn bars(&self, window: &Window<'_>, columns: u16) -> Vec<Option<f64>> {
         let mut bars = vec![None; usize::from(columns)];
         for point in &self.points {
-            let range = window.column(point.from_us, columns)..=window.column(point.to_us, columns);
+            let range = window.column(point.from, columns)..=window.column(point.to, columns);
             for bar in bars.get_mut(range).unwrap_or_default() {
                 *bar = Some(point.value.max(bar.unwrap_or(0.0)));
             }

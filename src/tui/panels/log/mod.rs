@@ -484,7 +484,7 @@ impl LogMatrix<'_> {
         if is_selected {
             buf.set_style(area, theme.style(Slot::Selection));
         }
-        let is_old = state.stale_us(node).is_some() || matches!(node.run_state, RunState::Unreachable { .. });
+        let is_old = state.stale_age(node).is_some() || matches!(node.run_state, RunState::Unreachable { .. });
         let mut writer = LineWriter::new(buf, area, 0, state);
         if self.label > 0 {
             let (_, style) = context.role(node, true);
@@ -628,7 +628,7 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
             None => ("no leader", None, Slot::Muted),
         };
         let term = term.map_or_else(String::new, |term| format!("t{term}"));
-        let committed_at = state.entry_history.committed_us(index).map(clock).unwrap_or_default();
+        let committed_at = state.entry_history.committed_at(index).map(clock).unwrap_or_default();
         let content = context.leader.and_then(|leader| match leader.content_at(index)? {
             EntryContent::Command { text, .. } => Some(text.clone()),
             _ => logs::label(context.view, leader, index),

@@ -7,6 +7,7 @@ use crate::model::{ClusterView, RunState, VerdictKind};
 use crate::raft::{NodeId, Term};
 use crate::support::screen::Screen;
 use crate::tui::panels::diagnosis;
+use crate::util::time::ClusterDuration;
 
 /// The walk injects none of these.
 const FOREIGN_CAUSES: [&str; 4] = ["slow disks", "packet loss", "raise the election timeout", "check the disks"];
@@ -49,11 +50,11 @@ fn runs_or_starts(view: &ClusterView, id: NodeId) -> bool {
 
 pub(super) fn check_timeline(view: &ClusterView, truth: &Truth) -> Verdict {
     for outage in &view.history.interruptions {
-        let phases = outage.outage(view.now_us);
-        require(phases.elect_us != Some(0), || format!("the Timeline: writes stopped {phases}"))?;
+        let phases = outage.outage(view.now);
+        require(phases.elect != Some(ClusterDuration::ZERO), || format!("the Timeline: writes stopped {phases}"))?;
     }
     let Some(sample) = view.history.current_sample else { return Ok(()) };
-    let now = insight::state_during(view, sample, view.now_us, view.now_us);
+    let now = insight::state_during(view, sample, view.now, view.now);
     let claim = || format!("the Timeline: {now:?}");
     match (now.term, now.leader) {
         (Some(term), Some(leader)) => require(truth.leaders.get(&term) == Some(&leader), claim),

@@ -6,6 +6,7 @@ use raft_tui::machine::kv;
 use raft_tui::model::values;
 use raft_tui::server::control::{leases, protocol, tokens};
 use raft_tui::util::input::{self, InputLimit};
+use raft_tui::util::time::ClusterTime;
 use raft_tui::util::units::{self, exact_duration, exact_size, grouped};
 
 use super::{NODE, NODE_TOML, with_recording};
@@ -174,7 +175,8 @@ fn documented_limits_match_code() {
 #[test]
 fn formatted_times_sizes_and_rates_round_trip() {
     for us in [250_000, 1_500_000, 185_000_000, 7_440_000_000] {
-        for print in [units::duration, exact_duration, units::latency, units::clock] {
+        for print in [units::duration, exact_duration, units::latency, |us| units::clock(ClusterTime::from_micros(us))]
+        {
             assert_eq!(values::duration(&print(us)), Ok(us), "{}", print(us));
         }
     }

@@ -24,6 +24,7 @@ use crate::node::driver::HaltReason;
 use crate::raft::{MessageKind, NodeId};
 use crate::sim::MessageLabel;
 use crate::util::sync::lock;
+use crate::util::time::ClusterTime;
 use crate::util::units::{clock, counted};
 
 /// The milliseconds that the simulation advances between checks for console requests.
@@ -194,7 +195,7 @@ impl Branches {
     fn notify(&self, text: String) {
         let number = self.current.run.events.back().map_or(0, |last| last.number);
         let event =
-            ClusterEvent { number, at_us: self.current.run.now_us(), kind: ClusterEventKind::Clock { message: text } };
+            ClusterEvent { number, at: self.current.run.now(), kind: ClusterEventKind::Clock { message: text } };
         self.console.send(Observation::Event(Arc::new(event)));
     }
 
@@ -219,7 +220,7 @@ impl Branches {
     fn navigate(&mut self, operation: &SimulationOperation) -> Option<Answer> {
         let done = match operation {
             SimulationOperation::Step => Ok(self.step()),
-            SimulationOperation::Rewind { to_us, branch } => self.rewind(*to_us, branch.as_deref()),
+            SimulationOperation::Rewind { to, branch } => self.rewind(to.as_micros(), branch.as_deref()),
             SimulationOperation::Branch(None) => Ok(self.list()),
             SimulationOperation::Branch(Some(name)) => self.switch_to_named(name),
             SimulationOperation::Compare(name) => self.compare(name),
@@ -267,7 +268,7 @@ impl Branches {
         // Let `Stop` take effect now, so that the clock is already stopped if the user steps again
         // immediately.
         self.advance(1);
-        let now = clock(self.current.run.now_us());
+        let now = clock(self.current.run.now());
         if arrived.is_empty() {
             format!("stopped at {now}")
         } else {
@@ -293,8 +294,8 @@ impl Branches {
         }
         self.update_scripts();
         let name = self.current.name.clone();
-        let at_us = self.current.run.now_us();
-        self.console.send(Observation::Branch { name, at_us });
+        let at = self.current.run.now();
+        self.console.send(Observation::Branch { name, at });
         // Republish the branch's view even if it has not changed.
         self.current.run.view.mark_changed();
     }
@@ -313,7 +314,10 @@ impl Branches {
     fn rewind(&mut self, to_us: u64, name: Option<&str>) -> Result<String, String> {
         let now_us = self.current.run.now_us();
         if to_us > now_us {
-            return Err(format!("the current time is {}: specify an earlier time", clock(now_us)));
+            return Err(format!(
+                "the current time is {}: specify an earlier time",
+                clock(ClusterTime::from_micros(now_us))
+            ));
         }
         let is_taken = |name: &str| self.current.name == name || self.others.iter().any(|branch| branch.name == name);
         let name = match name {
@@ -331,19 +335,19 @@ impl Branches {
         self.switch_to(Branch { name: name.clone(), run });
         Ok(format!(
             "back at {} on {name}; {left} is kept at {}: use compare {left} or branch {left}",
-            clock(self.current.run.now_us()),
-            clock(now_us)
+            clock(self.current.run.now()),
+            clock(ClusterTime::from_micros(now_us))
         ))
     }
 
     fn switch_to_named(&mut self, name: &str) -> Result<String, String> {
         let branch = self.others.remove(self.find_branch(name)?);
         self.switch_to(branch);
-        Ok(format!("on {name}, at {}", clock(self.current.run.now_us())))
+        Ok(format!("on {name}, at {}", clock(self.current.run.now())))
     }
 
     fn list(&self) -> String {
-        let line = |branch: &Branch| format!("{} at {}", branch.name, clock(branch.run.now_us()));
+        let line = |branch: &Branch| format!("{} at {}", branch.name, clock(branch.run.now()));
         let others: Vec<_> = self.others.iter().rev().map(line).collect();
         if others.is_empty() {
             return format!("there is one branch, {}: use rewind to create another", line(&self.current));
@@ -362,13 +366,13 @@ impl Branches {
         let mut same = 0;
         for number in first.. {
             match (event(here, number), event(there, number)) {
-                (Some(one), Some(other)) if one.kind == other.kind && one.at_us == other.at_us => same += 1,
+                (Some(one), Some(other)) if one.kind == other.kind && one.at == other.at => same += 1,
                 (None, None) => break,
                 (one, other) => {
                     let describe = |branch: &Branch, event: Option<Arc<ClusterEvent>>| {
                         let text = event.map(|event| {
                             let text = describe_event(&event).unwrap_or_else(|| "a node reports an event".to_owned());
-                            format!("at {} {text}", clock(event.at_us))
+                            format!("at {} {text}", clock(event.at))
                         });
                         format!(
                             "on {} {}",

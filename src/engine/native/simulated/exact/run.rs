@@ -27,7 +27,7 @@ use crate::raft::{NodeId, Role};
 use crate::session::{Channels, ClusterError, Guard};
 use crate::sim::MessageLabel;
 use crate::util::sync::lock;
-use crate::util::time::ClusterDuration;
+use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// Events are drained at least this often during a replay, so that their queue cannot overflow.
 const STEP_MS: u64 = 10;
@@ -113,6 +113,10 @@ impl Run {
         self.clock().0
     }
 
+    pub(super) fn now(&self) -> ClusterTime {
+        ClusterTime::from_micros(self.now_us())
+    }
+
     pub(super) fn is_stopped(&self) -> bool {
         self.clock().1
     }
@@ -158,7 +162,11 @@ impl Run {
         for (at_us, fault) in planned {
             let number = self.events.back().map_or(0, |last| last.number);
             let text = ClusterEventKind::Clock { message: format!("fault injected by the seed: {fault}") };
-            observe(Observation::Event(Arc::new(ClusterEvent { number, at_us, kind: text })));
+            observe(Observation::Event(Arc::new(ClusterEvent {
+                number,
+                at: ClusterTime::from_micros(at_us),
+                kind: text,
+            })));
         }
         loop {
             match self.channels.observations.try_recv() {
