@@ -138,7 +138,7 @@ fn interrupted_write_leaves_log_intact() {
     let root = temp_root();
     let fresh = fresh(root.path());
     let cases = [(Form::Database, true), (Form::Database, false), (Form::File, false), (Form::File, true)];
-    for (form, torn) in sample(2, cases) {
+    for (form, torn) in cases {
         for changes in sample(29, 4..) {
             let dir = root.path().join(format!("node-{form:?}-{torn}-{changes}"));
             copy(&fresh, &dir);
