@@ -226,7 +226,7 @@ incidents! {
         let restart = |incident: &mut Incident| incident.restart("A", |flags| flags);
         incident.repeat_until(restart, "{A}", WARNING, &["{A} has restarted", "what {A} logged"]);
     }
-    every_leader_frozen_briefly_is_diagnosed(5, incident) {
+    every_leader_frozen_briefly_warns_of_elections_and_points_to_logs(5, incident) {
         let depose = |incident: &mut Incident| {
             let Some(leader) = incident.lan.leader() else { return };
             incident.signal("-STOP", leader);
