@@ -18,7 +18,8 @@ fn every_link_resolves_and_every_page_is_in_the_book() {
     let summary = read("docs/SUMMARY.md");
     let mut broken = Vec::new();
     let top = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|name| root().join(name));
-    for page in files("docs", "md").into_iter().chain(top) {
+    let indexes = ["deployment-table.md", "destructive-operations.md"].map(|name| root().join("tests").join(name));
+    for page in files("docs", "md").into_iter().chain(top).chain(indexes) {
         let in_manual = page.strip_prefix(&manual).ok();
         if in_manual
             .is_some_and(|name| !name.ends_with("SUMMARY.md") && !summary.contains(&format!("({})", name.display())))
@@ -48,7 +49,7 @@ fn every_link_resolves_and_every_page_is_in_the_book() {
 
 #[test]
 fn tests_cited_for_destructive_operations_exist() {
-    let page = read("docs/internals/destructive-operations.md");
+    let page = read("tests/destructive-operations.md");
     let tests: Vec<_> = page.split('`').skip(1).step_by(2).filter_map(|code| code.rsplit_once("::")).collect();
     assert!(!tests.is_empty());
     for (module, prefix) in tests {

@@ -1,5 +1,5 @@
 //! The table of deployments and incidents in `tests/deployments`. See
-//! `docs/internals/deployment-table.md`.
+//! `tests/deployment-table.md`.
 
 mod agreement;
 mod etcd_3_6;

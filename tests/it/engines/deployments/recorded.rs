@@ -166,8 +166,7 @@ fn documented_healthy_and_incident_counts_match_deployment_table() {
         format!("In {vague} it names at most the member"),
         format!("In {late} it can miss"),
     ];
-    let page =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/internals/deployment-table.md")).unwrap();
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/deployment-table.md")).unwrap();
     assert!(counts.iter().all(|count| page.contains(count)), "{counts:?}");
 }
 

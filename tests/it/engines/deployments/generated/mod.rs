@@ -1,4 +1,4 @@
-//! Incidents and healthy clusters that a seed chooses. See `docs/internals/deployment-table.md`.
+//! Incidents and healthy clusters that a seed chooses. See `tests/deployment-table.md`.
 
 mod case;
 #[cfg(target_os = "linux")]
