@@ -1,4 +1,4 @@
-//! What an answer covers, as text and as JSON (`docs/reference/signals.md`).
+//! What an answer covers, as text and as JSON (`docs/reference/diagnosis.md`).
 
 use serde::Serialize;
 
