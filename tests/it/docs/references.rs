@@ -44,7 +44,15 @@ fn command_reference_matches_help() {
             .expect("the command should have a summary");
         let help =
             command.mut_args(|arg| arg.hide_short_help(false)).about(about).term_width(100).render_help().to_string();
+        // Every command has `--help`, so only the overview lists it.
+        let help: String = help.split_inclusive('\n').filter(|line| !line.starts_with("  -h, --help")).collect();
+        let help = help.replace("\nOptions:\n\n", "\n");
         let shorten = |section: &str| match section.split_once(":\n") {
+            Some(("Options", _))
+                if name.contains(" member ") && text.contains(section) && section.contains("--arm") =>
+            {
+                String::from("Options: see `raft-tui member add`")
+            }
             Some((heading, _)) if SHARED.contains(&heading) && name != "raft-tui status" => {
                 format!("{heading}: see `{}`", if heading == "Dashboard" { "raft-tui" } else { "raft-tui status" })
             }
@@ -53,6 +61,8 @@ fn command_reference_matches_help() {
         let mut sections: Vec<_> = help.split("\n\n").map(shorten).collect();
         // One line stands for all the sections about connecting.
         sections.retain(|section| !SHARED[1..6].iter().any(|heading| section.starts_with(&format!("{heading}: see"))));
+        // The subcommands follow with their own summaries, but without their aliases.
+        sections.retain(|section| !section.starts_with("Commands:") || section.contains("[alias"));
         let _ = writeln!(
             text,
             "\n{} {name}\n\n```text\n{}\n```",
