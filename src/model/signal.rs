@@ -2,6 +2,7 @@
 //! saturated or failing, and `insight::signals` evaluates all rows alike.
 
 use std::fmt;
+use std::time::Duration;
 
 use super::cause::Cause;
 use super::figures::{Figure, Unit};
@@ -296,7 +297,7 @@ pub enum Value {
     Period {
         sum: f64,
         count: f64,
-        span_ms: u64,
+        span: Duration,
         id: u64,
     },
 }
@@ -311,13 +312,13 @@ pub enum Reading {
         value: Value,
     },
     /// `at_ms` is the start of the process by any clock, and only has to differ between starts.
-    Started { at_ms: u64, uptime_ms: u64 },
+    Started { at_ms: u64, uptime: Duration },
     /// Counters that fall only when the process restarts, for engines that report no start time.
     Odometer([f64; 3]),
     /// The age of the present leadership.
-    LeaderAge { ms: u64 },
+    LeaderAge(Duration),
     /// The console would have noticed a pause of the process during this time.
-    Watched { ms: u64 },
+    Watched(Duration),
 }
 
 impl Reading {

@@ -313,6 +313,67 @@ pub mod micros {
     }
 }
 
+/// Stores a time of the calendar, or a span of real time, as whole milliseconds.
+pub(crate) mod millis {
+    use std::time::Duration;
+
+    use serde::de::DeserializeOwned;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    use super::UnixTime;
+
+    pub(crate) trait Stored: Copy {
+        type Millis: Serialize + DeserializeOwned;
+
+        fn store(self) -> Self::Millis;
+        fn load(millis: Self::Millis) -> Self;
+    }
+
+    impl Stored for Duration {
+        type Millis = u64;
+
+        fn store(self) -> u64 {
+            u64::try_from(self.as_millis()).unwrap_or(u64::MAX)
+        }
+
+        fn load(millis: u64) -> Self {
+            Self::from_millis(millis)
+        }
+    }
+
+    impl Stored for UnixTime {
+        type Millis = u64;
+
+        fn store(self) -> u64 {
+            self.as_millis()
+        }
+
+        fn load(millis: u64) -> Self {
+            Self::from_millis(millis)
+        }
+    }
+
+    impl<T: Stored> Stored for Option<T> {
+        type Millis = Option<T::Millis>;
+
+        fn store(self) -> Self::Millis {
+            self.map(T::store)
+        }
+
+        fn load(millis: Self::Millis) -> Self {
+            millis.map(T::load)
+        }
+    }
+
+    pub(crate) fn serialize<S: Serializer>(time: &impl Stored, serializer: S) -> Result<S::Ok, S::Error> {
+        time.store().serialize(serializer)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>, T: Stored>(deserializer: D) -> Result<T, D::Error> {
+        T::Millis::deserialize(deserializer).map(T::load)
+    }
+}
+
 /// Like [`micros`], for an `Option`. The field also needs `default`, or it cannot be left out.
 pub mod optional_micros {
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

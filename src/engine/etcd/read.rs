@@ -4,6 +4,7 @@
 //! hexadecimal, as `etcdctl` does.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use prost::Message as _;
 use serde::Deserialize;
@@ -292,7 +293,9 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     }
     let uptime_ms = counters.started_unix_ms.map(|ms| now_unix_ms.saturating_sub(ms));
     let started = counters.started_unix_ms.zip(uptime_ms);
-    reading.signals.extend(started.map(|(at_ms, uptime_ms)| Reading::Started { at_ms, uptime_ms }));
+    reading
+        .signals
+        .extend(started.map(|(at_ms, uptime_ms)| Reading::Started { at_ms, uptime: Duration::from_millis(uptime_ms) }));
     let metrics = Metrics::new(page, &signals::TABLE);
     reading.add_page(&signals::TABLE, signals::CALL, &metrics);
     reading.timeout_cause = present_state(&metrics);

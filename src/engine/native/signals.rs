@@ -1,5 +1,7 @@
 //! The table of signals of raft-tui's own nodes, which measure their pauses themselves.
 
+use std::time::Duration;
+
 use crate::engine::signals::{
     DISK_STALLS, LOSSY_NETWORK, PAUSE, SLOW_DISK, SLOW_LINK, SLOW_LINK_SHARE, SLOW_NETWORK, SLOW_PROCESS, STALL,
 };
@@ -53,8 +55,10 @@ pub static TABLE: SignalTable = SignalTable { rows: &[ROWS], figures: &[], blind
 /// Returns what a node's state says about the rows.
 pub(super) fn readings(state: &NodeState) -> Vec<Reading> {
     let Some(report) = &state.own else { return Vec::new() };
-    let mut readings =
-        vec![Reading::Started { at_ms: report.status.epoch.0.saturating_mul(10_000), uptime_ms: state.up_us / 1_000 }];
+    let mut readings = vec![Reading::Started {
+        at_ms: report.status.epoch.0.saturating_mul(10_000),
+        uptime: Duration::from_millis(state.up_us / 1_000),
+    }];
     let totals = |sum: u64, count: u64| Value::Totals { sum: sum as f64, count: count as f64 };
     let mut own = Vec::new();
     if let Some(delays) = &state.delays {

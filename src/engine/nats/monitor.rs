@@ -195,7 +195,7 @@ impl Monitor {
         let uptime: Option<Duration> = start.zip(now).and_then(|(start, now)| (now - start).try_into().ok());
         let started = started_unix_ms.zip(uptime);
         Ok(Settings {
-            measured: measure(&varz, started.map(|(at_ms, uptime)| Reading::Started { at_ms, uptime_ms: uptime.as_millis() as u64 })),
+            measured: measure(&varz, started.map(|(at_ms, uptime)| Reading::Started { at_ms, uptime: Duration::from_millis(uptime.as_millis() as u64) })),
             id: text(&varz["server_id"]),
             name: text(&varz["server_name"]),
             problems: [("storage", "max_file_store"), ("memory", "max_memory_store")].into_iter().filter_map(nearly_full).collect(),

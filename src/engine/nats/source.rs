@@ -193,7 +193,7 @@ impl Server {
         reading.measurements = gauges([(Figure::PeerRoundTrip, round_trip_us)]);
         reading.signals = round_trips(&routez);
         let led_ms = state.leader_since.as_ref().and_then(|time| reply.age_ms(time));
-        reading.signals.extend(led_ms.map(|ms| Reading::LeaderAge { ms }));
+        reading.signals.extend(led_ms.map(|ms| Reading::LeaderAge(Duration::from_millis(ms))));
         // Ignore an incomplete member list. A server lists only the peers that it has contacted.
         reading.members.take_if(|members| members.len() < state.quorum_needed);
         reading.counters = Some(CounterSample {

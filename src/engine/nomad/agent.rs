@@ -186,7 +186,7 @@ impl Agent {
         check_member_count(servers.len()).ok()?;
         let leader = servers.iter().find(|server| server["Leader"] == true);
         let led_ms = leader.and_then(|leader| reply.age_ms(leader["StableSince"].as_str()?));
-        reading.signals.extend(led_ms.map(|ms| Reading::LeaderAge { ms }));
+        reading.signals.extend(led_ms.map(|ms| Reading::LeaderAge(Duration::from_millis(ms))));
         let named = |server: &Value| {
             Some((server["ID"].as_str()?.to_owned(), server["Name"].as_str().filter(|it| !it.is_empty())?.to_owned()))
         };

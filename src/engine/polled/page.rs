@@ -33,8 +33,8 @@ fn share(page: &impl Page, source: &Source) -> Option<PeerValue> {
     let (_, whole) = page.values(&source.only(wider)).pop()?;
     let value = match (part, whole) {
         (Value::Totals { sum, .. }, Value::Totals { sum: count, .. }) => Value::Totals { sum, count },
-        (Value::Period { sum, span_ms, id, .. }, Value::Period { sum: count, .. }) => {
-            Value::Period { sum, count, span_ms, id }
+        (Value::Period { sum, span, id, .. }, Value::Period { sum: count, .. }) => {
+            Value::Period { sum, count, span, id }
         }
         _ => return None,
     };
@@ -56,8 +56,8 @@ fn measurement(aggregation: Aggregation, value: Value) -> Measurement {
         (Aggregation::Mean, Value::Totals { sum, count }) => Measurement::Mean { sum, count },
         (Aggregation::SparseMean, Value::Totals { sum, count }) => Measurement::SparseMean { sum, count },
         (_, Value::Totals { sum, .. }) => Measurement::Counter(sum),
-        (Aggregation::Sum | Aggregation::Count, Value::Period { sum, span_ms, .. }) => {
-            Measurement::Gauge(sum * 1e3 / span_ms as f64)
+        (Aggregation::Sum | Aggregation::Count, Value::Period { sum, span, .. }) => {
+            Measurement::Gauge(sum * 1e3 / span.as_millis() as f64)
         }
         (_, Value::Period { sum, count, .. }) => Measurement::Gauge(sum / count),
     }

@@ -227,7 +227,7 @@ impl Pulse {
         };
         let now = *self.ended_at.insert(Instant::now());
         let mut signals = readings(delay);
-        signals.extend(ended_at.map(|at| Reading::Watched { ms: (now - at).as_millis() as u64 }));
+        signals.extend(ended_at.map(|at| Reading::Watched(now - at)));
         if let Some(offset_ms) = reply.clock_offset_ms().filter(|_| delay == Delay::None) {
             signals.push(Reading::observed(CLOCK_OFFSET, offset_ms as f64 * 1e3));
         }

@@ -136,7 +136,7 @@ impl Summary {
     }
 
     fn period(&self, sum: f64, count: f64) -> Value {
-        Value::Period { sum, count, span_ms: PERIOD_MS, id: self.began_ms().unwrap_or(1) }
+        Value::Period { sum, count, span: Duration::from_millis(PERIOD_MS), id: self.began_ms().unwrap_or(1) }
     }
 
     /// Returns for each follower whether the leader could not call it for a part of the period. Most
@@ -293,7 +293,7 @@ mod tests {
     }
 
     fn period(peer: Option<&str>, sum: f64, count: f64) -> PeerValue {
-        (peer.map(str::to_owned), Value::Period { sum, count, span_ms: PERIOD_MS, id: 10_000 })
+        (peer.map(str::to_owned), Value::Period { sum, count, span: Duration::from_millis(PERIOD_MS), id: 10_000 })
     }
 
     #[test]

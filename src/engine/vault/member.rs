@@ -309,7 +309,9 @@ impl Member {
             reading.problems.push((Cause::CredentialRejected, "it denies the member list to that token".to_owned()));
         }
         let active_for_ms = state.leader["active_time"].as_str().and_then(|time| reply.age_ms(time));
-        reading.signals.extend(active_for_ms.filter(|_| state.is_active()).map(|ms| Reading::LeaderAge { ms }));
+        reading.signals.extend(
+            active_for_ms.filter(|_| state.is_active()).map(|ms| Reading::LeaderAge(Duration::from_millis(ms))),
+        );
         reading.warning = reading.warning.or_else(|| self.rate_limited_at.map(|_| RATE_LIMITED.to_owned()));
         Ok(reply.annotate(reading))
     }

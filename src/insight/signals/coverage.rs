@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use super::measure::is_read_since;
-use super::series::{QUIET_MIN_MS, State};
+use super::series::{QUIET_MIN, State};
 use super::{Evaluator, resource};
 use crate::insight::kind::Resource;
 use crate::model::coverage::{Coverage, Suspicion};
@@ -14,17 +14,18 @@ use crate::model::signal::{CONSOLE, Corroboration, SignalTable, TELEMETRY};
 use crate::model::{Cause, NodeView};
 use crate::raft::format_node_ids;
 use crate::util::text::list_with_and;
+use crate::util::time::UnixTime;
 use crate::util::units::age;
 
 /// A start or an election is mentioned for this long.
-const NOTEWORTHY_MS: u64 = 600_000;
+const NOTEWORTHY_FOR: Duration = Duration::from_secs(600);
 /// Members that start within this time of each other have started together.
-const TOGETHER_MS: u64 = 10_000;
+const STARTED_TOGETHER: Duration = Duration::from_secs(10);
 /// A cluster with fewer entries has just been founded, so its leader is new for a good reason.
 const FOUNDED_ENTRIES: u64 = 100;
 
 /// An answer shows for this long that a process runs. Other calls time out later.
-const RESPONSIVE_MS: u64 = 1_200;
+const RESPONSIVE_FOR: Duration = Duration::from_millis(1_200);
 
 /// How long `why` watches servers that keep no history.
 const FIRST_WATCH_MS: f64 = 10_000.0;
@@ -37,20 +38,18 @@ const RESOURCES: [(Resource, &str); 4] = [
     (Resource::Clients, "client load"),
 ];
 
-pub(super) fn of(table: &SignalTable, evaluator: &Evaluator<'_>, session_ms: u64) -> Coverage {
-    let Evaluator { view, past, now_ms, .. } = *evaluator;
-    let has_past = past.since_ms < session_ms;
-    let mut coverage = Coverage {
-        past: has_past.then(|| Duration::from_millis((now_ms - past.since_ms).min(NOTEWORTHY_MS))),
-        ..Coverage::default()
-    };
-    add_resources(evaluator, session_ms, &mut coverage);
+pub(super) fn of(table: &SignalTable, evaluator: &Evaluator<'_>, session_began: UnixTime) -> Coverage {
+    let Evaluator { view, past, now, .. } = *evaluator;
+    let has_past = past.since < session_began;
+    let mut coverage =
+        Coverage { past: has_past.then(|| now.since(past.since).min(NOTEWORTHY_FOR)), ..Coverage::default() };
+    add_resources(evaluator, session_began, &mut coverage);
     coverage.not_checked.extend(table.blind_spots.iter().map(|text| (*text).to_owned()));
-    if !has_past && now_ms.saturating_sub(past.since_ms) < QUIET_MIN_MS {
+    if !has_past && now.since(past.since) < QUIET_MIN {
         coverage.not_checked.push("brief faults before this run".to_owned());
     }
     for node in &view.nodes {
-        if evaluator.member(node.id).is_some_and(|member| now_ms.saturating_sub(member.answered_ms) <= RESPONSIVE_MS) {
+        if evaluator.member(node.id).is_some_and(|member| now.since(member.answered_at) <= RESPONSIVE_FOR) {
             coverage.responsive.push(node.id);
         }
     }
@@ -63,7 +62,7 @@ pub(super) fn of(table: &SignalTable, evaluator: &Evaluator<'_>, session_ms: u64
 
 /// Whether this session has measured a resource of a member. Earlier runs may have had another
 /// token, or have reached other members through a load balancer.
-fn is_measured(evaluator: &Evaluator<'_>, checked: Resource, node: &NodeView, session_ms: u64) -> bool {
+fn is_measured(evaluator: &Evaluator<'_>, checked: Resource, node: &NodeView, session_began: UnixTime) -> bool {
     evaluator.outcomes.iter().any(|outcome| {
         outcome.member == node.id
             && resource(outcome.signal.fault.cause) == Some(checked)
@@ -72,7 +71,7 @@ fn is_measured(evaluator: &Evaluator<'_>, checked: Resource, node: &NodeView, se
             && outcome.measured.state != State::Doubtful
             // The console's own route says nothing about the links between the members.
             && !(checked == Resource::Network && outcome.signal.source.call == CONSOLE)
-            && is_read_since(outcome.signal, node, evaluator.past, session_ms)
+            && is_read_since(outcome.signal, node, evaluator.past, session_began)
     })
 }
 
@@ -131,12 +130,12 @@ struct Gap {
     obstacle: Option<Obstacle>,
 }
 
-fn add_resources(evaluator: &Evaluator<'_>, session_ms: u64, coverage: &mut Coverage) {
+fn add_resources(evaluator: &Evaluator<'_>, session_began: UnixTime, coverage: &mut Coverage) {
     let view = evaluator.view;
     let mut gaps: Vec<Gap> = Vec::new();
     for (checked, plural) in RESOURCES {
         let missing: Vec<_> =
-            view.nodes.iter().filter(|node| !is_measured(evaluator, checked, node, session_ms)).collect();
+            view.nodes.iter().filter(|node| !is_measured(evaluator, checked, node, session_began)).collect();
         let mut members = String::new();
         if missing.len() < view.nodes.len() {
             coverage.measured.push(plural);
@@ -168,10 +167,10 @@ fn add_resources(evaluator: &Evaluator<'_>, session_ms: u64, coverage: &mut Cove
 
 /// If the servers keep no record of pauses and stalls, only watching can rule them out.
 fn unwatched(evaluator: &Evaluator<'_>) -> Option<Suspicion> {
-    let Evaluator { view, now_ms, .. } = *evaluator;
+    let Evaluator { view, now, .. } = *evaluator;
     let members = view.nodes.iter().filter_map(|node| evaluator.member(node.id));
-    let watched_ms = members.clone().map(|member| member.watched.events(now_ms).count).reduce(f64::max)?;
-    let is_new = members.clone().all(|member| member.has_restarted_within(now_ms, QUIET_MIN_MS));
+    let watched_ms = members.clone().map(|member| member.watched.events(now).count).reduce(f64::max)?;
+    let is_new = members.clone().all(|member| member.has_restarted_within(now, QUIET_MIN));
     (watched_ms > 0.0 && watched_ms < FIRST_WATCH_MS && !is_new).then(|| Suspicion {
         member: view.nodes[0].id,
         cause: Cause::Late,
@@ -182,33 +181,32 @@ fn unwatched(evaluator: &Evaluator<'_>) -> Option<Suspicion> {
 
 /// Notes young processes and a young leadership. Without a past, they may be the latest of many.
 fn add_recent_changes(evaluator: &Evaluator<'_>, has_past: bool, coverage: &mut Coverage) {
-    let Evaluator { view, past, now_ms, .. } = *evaluator;
-    let started_ms = |id| evaluator.member(id)?.started_ms;
-    let first_ms = view.nodes.iter().filter_map(|node| started_ms(node.id)).min().unwrap_or(0);
+    let Evaluator { view, past, now, .. } = *evaluator;
+    let started = |id| evaluator.member(id)?.started;
+    let first_start = view.nodes.iter().filter_map(|node| started(node.id)).min().unwrap_or_default();
     let mut changes = Vec::new();
     for node in &view.nodes {
-        let has_restarted = past.restarts(node, now_ms).count > 0.0;
-        if let Some(at_ms) = evaluator.member(node.id).and_then(|member| member.restarted_after_ms) {
-            changes.push((node.id, Cause::Restarts, "restarted at most", at_ms));
-        } else if let Some(at_ms) =
-            started_ms(node.id).filter(|at_ms| at_ms.saturating_sub(first_ms) > TOGETHER_MS || has_restarted)
+        let has_restarted = past.restarts(node, now).count > 0.0;
+        if let Some(at) = evaluator.member(node.id).and_then(|member| member.restarted_after) {
+            changes.push((node.id, Cause::Restarts, "restarted at most", at));
+        } else if let Some(at) = started(node.id).filter(|at| at.since(first_start) > STARTED_TOGETHER || has_restarted)
         {
-            changes.push((node.id, Cause::Restarts, "started", at_ms));
+            changes.push((node.id, Cause::Restarts, "started", at));
         }
     }
-    if let Some((leader, at_ms)) = view.leader().zip(past.elected_ms)
-        && at_ms.saturating_sub(first_ms) > TOGETHER_MS
+    if let Some((leader, at)) = view.leader().zip(past.elected)
+        && at.since(first_start) > STARTED_TOGETHER
         && leader.commit.is_some_and(|commit| commit.0 > FOUNDED_ENTRIES)
     {
-        changes.push((leader.id, Cause::Elections, "was elected", at_ms));
+        changes.push((leader.id, Cause::Elections, "was elected", at));
     }
-    for (member, cause, verb, at_ms) in changes {
-        let ago_ms = now_ms.saturating_sub(at_ms);
-        let text = format!("{member} {verb} {} ago", age(ago_ms * 1_000));
-        if ago_ms <= QUIET_MIN_MS && !has_past {
+    for (member, cause, verb, at) in changes {
+        let ago = now.since(at);
+        let text = format!("{member} {verb} {} ago", age(ago));
+        if ago <= QUIET_MIN && !has_past {
             coverage.suspicions.push(Suspicion { member, cause, text: text.clone(), is_faint: true });
         }
-        if ago_ms <= NOTEWORTHY_MS {
+        if ago <= NOTEWORTHY_FOR {
             coverage.notes.push(text);
         }
     }

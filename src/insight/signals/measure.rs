@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use super::past::{SignalHistory, engine_id, key};
-use super::series::{Measured, State, WINDOW_MS};
+use super::series::{Measured, State, WINDOW};
 use crate::insight::evidence::is_confirmed_by_peers;
 use crate::model::signal::{Aggregation, Form, Peers, Signal, When};
 use crate::model::{Cause, ClusterView, ConnectFailure, NodeView, RunState};
 use crate::raft::NodeId;
-use crate::util::time::{ClusterDuration, Span};
+use crate::util::time::{ClusterDuration, Span, UnixTime};
 
 /// A member that a peer has heard from within this time is there.
 const RECENT_CONTACT: ClusterDuration = ClusterDuration::from_secs(5);
@@ -69,7 +69,7 @@ fn worst(all: impl Iterator<Item = Measured>) -> Option<Measured> {
     all.reduce(|worst, next| if is_better(&worst, &next) { next } else { worst })
 }
 
-fn reports(signal: &Signal, floor: f64, view: &ClusterView, past: &SignalHistory, now_ms: u64) -> Vec<Report> {
+fn reports(signal: &Signal, floor: f64, view: &ClusterView, past: &SignalHistory, now: UnixTime) -> Vec<Report> {
     let key = key(signal);
     let ids: BTreeMap<_, _> = view.nodes.iter().map(|node| (engine_id(node), node.id)).collect();
     let mut reports = Vec::new();
@@ -77,7 +77,7 @@ fn reports(signal: &Signal, floor: f64, view: &ClusterView, past: &SignalHistory
         let by_peer = past.members.get(engine_id).and_then(|member| member.series.get(&key));
         for (peer, series) in by_peer.into_iter().flatten() {
             let about = if peer.is_empty() { Some(from) } else { ids.get(peer) };
-            if let Some((about, measured)) = about.zip(series.measure(signal.form, floor, now_ms)) {
+            if let Some((about, measured)) = about.zip(series.measure(signal.form, floor, now)) {
                 reports.push(Report { from: *from, about: *about, measured });
             }
         }
@@ -85,13 +85,13 @@ fn reports(signal: &Signal, floor: f64, view: &ClusterView, past: &SignalHistory
     reports
 }
 
-/// Whether a row has been read on a member, or about it, since `since_ms`.
-pub(super) fn is_read_since(signal: &Signal, node: &NodeView, past: &SignalHistory, since_ms: u64) -> bool {
+/// Whether a row has been read on a member, or about it, since `since`.
+pub(super) fn is_read_since(signal: &Signal, node: &NodeView, past: &SignalHistory, since: UnixTime) -> bool {
     let key = key(signal);
     let id = engine_id(node);
     for (from, member) in &past.members {
         for (peer, series) in member.series.get(&key).into_iter().flatten() {
-            if (*from == id || *peer == id) && series.is_read_since(since_ms) {
+            if (*from == id || *peer == id) && series.is_read_since(since) {
                 return true;
             }
         }
@@ -155,16 +155,21 @@ fn by_member(signal: &Signal, reports: &[Report], view: &ClusterView) -> BTreeMa
 }
 
 /// Returns the outcome of a row on each member on which it was measured.
-pub(super) fn outcomes(signal: &'static Signal, view: &ClusterView, past: &SignalHistory, now_ms: u64) -> Vec<Outcome> {
+pub(super) fn outcomes(
+    signal: &'static Signal,
+    view: &ClusterView,
+    past: &SignalHistory,
+    now: UnixTime,
+) -> Vec<Outcome> {
     let Some(floor) = floor(signal, view) else { return Vec::new() };
-    let values = by_member(signal, &reports(signal, floor, view, past, now_ms), view);
+    let values = by_member(signal, &reports(signal, floor, view, past, now), view);
     let mut outcomes = Vec::new();
     for node in &view.nodes {
         let Some(mut measured) = values.get(&node.id).copied() else { continue };
         let applies = match signal.when {
             When::Always => true,
             When::Restarted => {
-                past.members.get(&engine_id(node)).is_some_and(|member| member.has_restarted_within(now_ms, WINDOW_MS))
+                past.members.get(&engine_id(node)).is_some_and(|member| member.has_restarted_within(now, WINDOW))
             }
         };
         let others = values.iter().filter(|(other, _)| **other != node.id);

@@ -26,18 +26,19 @@ use crate::model::signal::{CONSOLE, Corroboration, Fault, Form, Peers, RESTARTIN
 use crate::model::timing::WHY_WATCH;
 use crate::model::{Alarm, AlarmKind, Cause, ClusterView, ConnectFailure, Hosting, NodeView};
 use crate::raft::NodeId;
+use crate::util::time::UnixTime;
 use crate::util::units::age;
 use measure::{Outcome, is_away};
 pub use past::SignalHistory;
 use past::{MemberPast, engine_id, key};
-use series::{QUIET_MIN_MS, State};
+use series::{QUIET_MIN, State};
 
 /// A member keeps restarting once it has restarted this many times more than some other member.
 const RESTARTS: f64 = 3.0;
 /// The number of leader changes in the window that is worth a warning, as in etcd's own alert.
 const ELECTIONS: f64 = 4.0;
 /// Failed requests and messages are normal for this long after a member was away.
-const SETTLING_MS: u64 = 15_000;
+const SETTLING_TIME: Duration = Duration::from_secs(15);
 /// No row needs a longer watch than this to rule out the process.
 const PROCESS_WATCH_MS: f64 = 10_000.0;
 
@@ -51,7 +52,7 @@ pub(crate) struct Evaluation {
 struct Evaluator<'a> {
     view: &'a ClusterView,
     past: &'a SignalHistory,
-    now_ms: u64,
+    now: UnixTime,
     /// The outcomes of all rows, in the order of the table.
     outcomes: &'a [Outcome],
 }
@@ -60,23 +61,23 @@ const fn resource(cause: Cause) -> Option<Resource> {
     cause.kind().row().resource
 }
 
-/// Evaluates all rows. `session_ms` is when this session began.
+/// Evaluates all rows. `session_began` is when this session began.
 pub(crate) fn evaluate(
     table: &SignalTable,
     view: &ClusterView,
     past: &mut SignalHistory,
-    session_ms: u64,
-    now_ms: u64,
+    session_began: UnixTime,
+    now: UnixTime,
 ) -> Evaluation {
     // In a cluster that the console has started, it is the user who repeats faults.
     let counts_events = view.session.hosting == Hosting::Attached;
     let mut outcomes = Vec::new();
     for signal in table.signals().filter(|signal| counts_events || signal.form != Form::Total) {
-        outcomes.extend(measure::outcomes(signal, view, past, now_ms));
+        outcomes.extend(measure::outcomes(signal, view, past, now));
     }
-    let evaluator = Evaluator { view, past, now_ms, outcomes: &outcomes };
+    let evaluator = Evaluator { view, past, now, outcomes: &outcomes };
     let proven = evaluator.proven();
-    let mut evaluation = Evaluation { alarms: Vec::new(), coverage: coverage::of(table, &evaluator, session_ms) };
+    let mut evaluation = Evaluation { alarms: Vec::new(), coverage: coverage::of(table, &evaluator, session_began) };
     if counts_events {
         evaluator.add_restarts(&mut evaluation);
         evaluation.coverage.elections = evaluator.elections();
@@ -91,7 +92,7 @@ pub(crate) fn evaluate(
     for (outcome, is_proven) in outcomes.iter().zip(proven) {
         let is_failing = is_proven || evaluation.add_if_overloaded(outcome, &outcomes);
         if counts_events {
-            follow_episodes(outcome, is_failing, view, past, now_ms, &mut evaluation);
+            follow_episodes(outcome, is_failing, view, past, now, &mut evaluation);
         }
     }
     evaluation
@@ -100,8 +101,8 @@ pub(crate) fn evaluate(
 fn describe(outcome: &Outcome) -> String {
     let Outcome { signal, measured, peers, .. } = outcome;
     let mut text = signal.describe(measured.value);
-    if let Some(ms) = measured.within_ms.filter(|ms| *ms >= 1_000) {
-        let _ = write!(text, " in the last {}", age(ms.saturating_mul(1_000)));
+    if let Some(within) = measured.within.filter(|within| within.as_secs() >= 1) {
+        let _ = write!(text, " in the last {}", age(within));
     }
     if let Some(peers) = peers {
         let _ = write!(text, ", against {} on its peers", signal.format(*peers));
@@ -115,7 +116,7 @@ fn follow_episodes(
     is_failing: bool,
     view: &ClusterView,
     past: &mut SignalHistory,
-    now_ms: u64,
+    now: UnixTime,
     evaluation: &mut Evaluation,
 ) {
     let signal = outcome.signal;
@@ -129,23 +130,23 @@ fn follow_episodes(
     if is_failing {
         let episodes = member.episodes.entry(key).or_default();
         if !std::mem::replace(&mut episodes.is_failing, true) {
-            episodes.began.add_events(now_ms, 1.0);
+            episodes.began.add_events(now, 1.0);
         }
-        episodes.failed_ms = now_ms;
+        episodes.failed_at = now;
         episodes.value = outcome.measured.value;
     } else if let Some(episodes) = member.episodes.get_mut(&key) {
         episodes.is_failing &= outcome.measured.state > State::Doubtful || outcome.measured.state == State::Early;
-        let began = episodes.began.events(now_ms);
-        if began.count >= 2.0 && (began.go_on || now_ms.saturating_sub(episodes.failed_ms) <= QUIET_MIN_MS) {
+        let began = episodes.began.events(now);
+        if began.count >= 2.0 && (began.go_on || now.since(episodes.failed_at) <= QUIET_MIN) {
             let text = format!(
                 "it came and went {} times in the last {}; the last time, {}",
                 began.count,
-                age(began.within_ms.saturating_mul(1_000)),
+                age(began.within),
                 signal.describe(episodes.value)
             );
             evaluation.add_alarm(outcome.member, signal.fault, text);
-        } else if now_ms.saturating_sub(episodes.failed_ms) <= QUIET_MIN_MS {
-            let ago = age(now_ms.saturating_sub(episodes.failed_ms) * 1_000);
+        } else if now.since(episodes.failed_at) <= QUIET_MIN {
+            let ago = age(now.since(episodes.failed_at));
             let text = format!("{}: {ago} ago, {}", outcome.member, signal.describe(episodes.value));
             let suspicion = Suspicion { member: outcome.member, cause: signal.fault.cause, text, is_faint: false };
             evaluation.coverage.suspicions.push(suspicion);
@@ -192,15 +193,15 @@ impl Evaluator<'_> {
 
     /// Returns for how long a member's process was watched in the window, in this run and earlier ones.
     fn watched_ms(&self, id: NodeId) -> f64 {
-        self.member(id).map_or(0.0, |member| member.watched.events(self.now_ms).count)
+        self.member(id).map_or(0.0, |member| member.watched.events(self.now).count)
     }
 
     /// Returns for each outcome whether it is a finding. Those about load are decided afterwards.
     fn proven(&self) -> Vec<bool> {
         let is_settled = self.past.members.values().all(|member| {
-            self.now_ms.saturating_sub(member.absent_ms) > SETTLING_MS
-                && !(member.restarts.events(self.now_ms).count > 0.0
-                    && member.has_restarted_within(self.now_ms, SETTLING_MS))
+            self.now.since(member.absent_at) > SETTLING_TIME
+                && !(member.restarts.events(self.now).count > 0.0
+                    && member.has_restarted_within(self.now, SETTLING_TIME))
         });
         let mut proven = Vec::new();
         for (position, outcome) in self.outcomes.iter().enumerate() {
@@ -278,7 +279,7 @@ impl Evaluator<'_> {
     }
 
     fn has_just_restarted(&self, id: NodeId) -> bool {
-        self.member(id).is_some_and(|member| member.restarts.events(self.now_ms).go_on)
+        self.member(id).is_some_and(|member| member.restarts.events(self.now).go_on)
     }
 
     fn suspicion(&self, outcome: &Outcome) -> Option<Suspicion> {
@@ -321,15 +322,15 @@ impl Evaluator<'_> {
 
     /// Counts the restarts that not all members have shared, which leaves out rolling restarts.
     fn add_restarts(&self, evaluation: &mut Evaluation) {
-        let counts = self.view.nodes.iter().map(|node| self.past.restarts(node, self.now_ms).count);
+        let counts = self.view.nodes.iter().map(|node| self.past.restarts(node, self.now).count);
         let shared = if self.view.nodes.len() > 1 { counts.reduce(f64::min).unwrap_or(0.0) } else { 0.0 };
         for node in &self.view.nodes {
-            let restarts = self.past.restarts(node, self.now_ms);
+            let restarts = self.past.restarts(node, self.now);
             if restarts.go_on
                 && restarts.count - shared >= RESTARTS
-                && !self.are_restarts_planned(node, restarts.within_ms)
+                && !self.are_restarts_planned(node, restarts.within)
             {
-                let within = age(restarts.within_ms.saturating_mul(1_000));
+                let within = age(restarts.within);
                 let text = format!("it has started at least {} times in the last {within}", restarts.count);
                 evaluation.add_alarm(node.id, RESTARTING, text);
             }
@@ -337,15 +338,15 @@ impl Evaluator<'_> {
     }
 
     /// Whether operators have caused the restarts that were seen lately. Only our own nodes can tell.
-    fn are_restarts_planned(&self, node: &NodeView, within_ms: u64) -> bool {
+    fn are_restarts_planned(&self, node: &NodeView, within: Duration) -> bool {
         let journals = &self.view.history.journals;
         let Some(times) = journals.unplanned_restarts.get(&node.id) else {
             let is_being_read = node.is_running() && node.native.is_some() && !journals.unknown.contains(&node.id);
             return node.is_waiting() || (is_being_read && self.view.session.hosting == Hosting::Attached);
         };
         // A restart is seen up to a window after it has happened.
-        let since_ms = self.now_ms.saturating_sub(within_ms + series::WINDOW_MS);
-        (times.iter().filter(|time| time.as_millis() >= since_ms).count() as f64) < RESTARTS
+        let since = self.now.saturating_sub(within + series::WINDOW);
+        (times.iter().filter(|time| **time >= since).count() as f64) < RESTARTS
     }
 
     /// Returns the changes of leader that most members have counted. What only one has counted is
@@ -355,9 +356,9 @@ impl Evaluator<'_> {
         for outcome in self.outcomes.iter().filter(|outcome| outcome.signal.fault.cause == Cause::Elections) {
             // A process counts the first leader that it sees as a change.
             let is_young =
-                self.member(outcome.member).is_some_and(|it| it.has_restarted_within(self.now_ms, series::WINDOW_MS));
+                self.member(outcome.member).is_some_and(|it| it.has_restarted_within(self.now, series::WINDOW));
             let times = if outcome.measured.state == State::Failed { outcome.measured.value as usize } else { 0 };
-            let within = Duration::from_millis(outcome.measured.within_ms.unwrap_or(0));
+            let within = outcome.measured.within.unwrap_or_default();
             counts.push(Repeats { times: times.saturating_sub(usize::from(is_young)), within });
         }
         counts.sort_by_key(|count| Reverse(count.times));
@@ -366,15 +367,12 @@ impl Evaluator<'_> {
 
     /// Each restart may explain one change of leader.
     fn elections(&self) -> Option<Repeats> {
-        let seen = self.past.elections.events(self.now_ms);
-        let mut most = Repeats {
-            times: if seen.go_on { seen.count as usize } else { 0 },
-            within: Duration::from_millis(seen.within_ms),
-        };
+        let seen = self.past.elections.events(self.now);
+        let mut most = Repeats { times: if seen.go_on { seen.count as usize } else { 0 }, within: seen.within };
         if let Some(counted) = self.counted_elections().filter(|counted| counted.times > most.times) {
             most = counted;
         }
-        let restarts: f64 = self.view.nodes.iter().map(|node| self.past.restarts(node, self.now_ms).count).sum();
+        let restarts: f64 = self.view.nodes.iter().map(|node| self.past.restarts(node, self.now).count).sum();
         (most.times as f64 - restarts >= ELECTIONS).then_some(most)
     }
 }

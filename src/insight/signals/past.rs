@@ -1,31 +1,36 @@
 //! The recent readings of a cluster. A session adds to them, and may store them for the next one.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::measure::is_away;
-use super::series::{Events, GROWTH_MS, Series, WINDOW_MS};
+use super::series::{Events, GROWTH_WINDOW, Series, WINDOW};
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::signal::{Reading, Signal, SignalTable};
 use crate::model::{ClusterView, ConnectFailure, NodeView, RunState};
+use crate::util::time::{UnixTime, millis};
 
 /// The start time that a server reports for one process varies by less than this.
-const START_JITTER_MS: u64 = 1_500;
+const START_JITTER: Duration = Duration::from_millis(1_500);
 
 /// The most series of one member, which bounds the file whatever the servers send.
 const SERIES_MAX: usize = 512;
 
-/// All times are milliseconds since 1970 by the console's clock, unless they say otherwise.
+/// All times are by the console's clock, unless they say otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct SignalHistory {
     /// Since when readings were taken, without a gap that is longer than the window.
-    pub(super) since_ms: u64,
-    pub(super) last_ms: u64,
+    #[serde(rename = "since_ms", with = "millis")]
+    pub(super) since: UnixTime,
+    #[serde(rename = "last_ms", with = "millis")]
+    pub(super) last_at: UnixTime,
     cluster: String,
     leadership: Option<Leadership>,
-    pub(super) elected_ms: Option<u64>,
+    #[serde(rename = "elected_ms", with = "millis")]
+    pub(super) elected: Option<UnixTime>,
     pub(super) elections: Series,
     /// The members, by the engine's IDs.
     pub(super) members: BTreeMap<String, MemberPast>,
@@ -51,17 +56,22 @@ pub(super) struct MemberPast {
     /// The start of the process by the member's own clock.
     start_id: Option<u64>,
     /// The start of the process. If the engine reports none, this is when a restart was noticed.
-    pub started_ms: Option<u64>,
+    #[serde(rename = "started_ms", with = "millis")]
+    pub started: Option<UnixTime>,
     /// If the engine reports no start, the last time before the latest restart that was noticed.
-    pub restarted_after_ms: Option<u64>,
+    #[serde(rename = "restarted_after_ms", with = "millis")]
+    pub restarted_after: Option<UnixTime>,
     odometer: Option<[f64; 3]>,
-    odometer_ms: u64,
+    #[serde(rename = "odometer_ms", with = "millis")]
+    odometer_at: UnixTime,
     was_down: bool,
     /// When the member was last seen not to be running.
-    pub absent_ms: u64,
+    #[serde(rename = "absent_ms", with = "millis")]
+    pub absent_at: UnixTime,
     pub restarts: Series,
     pub watched: Series,
-    pub answered_ms: u64,
+    #[serde(rename = "answered_ms", with = "millis")]
+    pub answered_at: UnixTime,
     /// The readings, by row, and then by peer. The member itself has the empty name.
     pub series: BTreeMap<String, BTreeMap<String, Series>>,
     /// When each row began to fail, for the faults that come and go.
@@ -73,7 +83,8 @@ pub(super) struct MemberPast {
 pub(super) struct Episodes {
     pub is_failing: bool,
     pub began: Series,
-    pub failed_ms: u64,
+    #[serde(rename = "failed_ms", with = "millis")]
+    pub failed_at: UnixTime,
     /// The value at the last failure.
     pub value: f64,
 }
@@ -89,28 +100,28 @@ pub(super) fn engine_id(node: &NodeView) -> String {
 }
 
 impl MemberPast {
-    fn note_restart(&mut self, now_ms: u64) {
-        self.restarts.add_events(now_ms, 1.0);
-        self.started_ms = Some(now_ms);
+    fn note_restart(&mut self, now: UnixTime) {
+        self.restarts.add_events(now, 1.0);
+        self.started = Some(now);
         self.odometer = None;
         self.was_down = false;
     }
 
-    pub(super) fn has_restarted_within(&self, now_ms: u64, window_ms: u64) -> bool {
-        self.started_ms.is_some_and(|started_ms| now_ms.saturating_sub(started_ms) <= window_ms)
+    pub(super) fn has_restarted_within(&self, now: UnixTime, window: Duration) -> bool {
+        self.started.is_some_and(|started| now.since(started) <= window)
     }
 
     /// Notes whether the member runs. This reveals restarts on engines that report no start time.
-    fn note_state(&mut self, node: &NodeView, now_ms: u64) {
+    fn note_state(&mut self, node: &NodeView, now: UnixTime) {
         match node.run_state {
             RunState::Running if self.was_down && self.start_id.is_none() => {
-                self.restarted_after_ms = Some(self.absent_ms);
-                self.note_restart(now_ms);
+                self.restarted_after = Some(self.absent_at);
+                self.note_restart(now);
             }
             RunState::Running => self.was_down = false,
             _ if !is_away(node) => {}
             _ => {
-                self.absent_ms = now_ms;
+                self.absent_at = now;
                 self.was_down |= node.run_state == RunState::Sealed || node.failure() == Some(ConnectFailure::Refused);
             }
         }
@@ -119,7 +130,7 @@ impl MemberPast {
 
 impl SignalHistory {
     /// Adds what was read about a member.
-    pub(crate) fn record(&mut self, table: &SignalTable, node: &NodeView, reading: Reading, now_ms: u64) {
+    pub(crate) fn record(&mut self, table: &SignalTable, node: &NodeView, reading: Reading, now: UnixTime) {
         let id = engine_id(node);
         if self.members.len() >= MEMBERS_MAX && !self.members.contains_key(&id) {
             return;
@@ -128,7 +139,7 @@ impl SignalHistory {
         match reading {
             Reading::Value { source, peer, value } => {
                 // A member without a start time has no totals that began at one.
-                let started_ms = member.start_id.and(member.started_ms);
+                let started = member.start_id.and(member.started);
                 let peer = peer.unwrap_or_default();
                 let mut keys: Vec<_> =
                     table.signals().filter(|it| it.source == source).map(|it| (key(it), it)).collect();
@@ -138,66 +149,66 @@ impl SignalHistory {
                     let is_full = member.series.values().map(BTreeMap::len).sum::<usize>() >= SERIES_MAX;
                     let by_peer = member.series.entry(key).or_default();
                     if !is_full || by_peer.contains_key(&peer) {
-                        by_peer.entry(peer.clone()).or_default().add(signal, value, now_ms, started_ms);
+                        by_peer.entry(peer.clone()).or_default().add(signal, value, now, started);
                     }
                 }
             }
-            Reading::Started { at_ms, uptime_ms } => {
+            Reading::Started { at_ms, uptime } => {
                 let before = member.start_id.replace(at_ms);
-                if before.is_none_or(|before| before.abs_diff(at_ms) > START_JITTER_MS) {
-                    if before.is_some() && uptime_ms <= WINDOW_MS {
-                        member.note_restart(now_ms);
+                if before.is_none_or(|before| Duration::from_millis(before.abs_diff(at_ms)) > START_JITTER) {
+                    if before.is_some() && uptime <= WINDOW {
+                        member.note_restart(now);
                     }
-                    member.started_ms = Some(now_ms.saturating_sub(uptime_ms));
+                    member.started = Some(now.saturating_sub(uptime));
                 }
             }
             Reading::Odometer(counts) => {
                 if member.odometer.is_some_and(|before| counts.iter().zip(before).any(|(now, before)| *now < before)) {
-                    member.restarted_after_ms = Some(member.odometer_ms);
-                    member.note_restart(now_ms);
+                    member.restarted_after = Some(member.odometer_at);
+                    member.note_restart(now);
                 }
                 member.odometer = Some(counts);
-                member.odometer_ms = now_ms;
+                member.odometer_at = now;
             }
-            Reading::LeaderAge { ms } => self.elected_ms = Some(now_ms.saturating_sub(ms)),
-            Reading::Watched { ms } => {
-                member.watched.add_events(now_ms, ms as f64);
-                member.answered_ms = now_ms;
+            Reading::LeaderAge(age) => self.elected = Some(now.saturating_sub(age)),
+            Reading::Watched(span) => {
+                member.watched.add_events(now, span.as_millis() as f64);
+                member.answered_at = now;
             }
         }
     }
 
     /// Notes who leads and who runs. Call this before [`Self::record`], because it forgets the
     /// readings of a cluster that was founded again.
-    pub(crate) fn look(&mut self, view: &ClusterView, now_ms: u64) {
+    pub(crate) fn look(&mut self, view: &ClusterView, now: UnixTime) {
         let leadership = view.leader().map(|leader| Leadership {
             leader: engine_id(leader),
             term: leader.term.map(|term| term.0),
             commit: leader.commit.map(|commit| commit.0).filter(|commit| *commit > 0),
         });
-        let is_unrelated = now_ms < self.last_ms || now_ms - self.last_ms > GROWTH_MS;
+        let is_unrelated = now < self.last_at || now.since(self.last_at) > GROWTH_WINDOW;
         if is_unrelated || self.is_founded_again(view, leadership.as_ref()) {
             *self = Self::default();
         }
-        if now_ms - self.last_ms > WINDOW_MS {
-            self.since_ms = now_ms;
+        if now.since(self.last_at) > WINDOW {
+            self.since = now;
             self.leadership = None;
             for member in self.members.values_mut() {
                 member.odometer = None;
                 member.was_down = false;
             }
         }
-        self.last_ms = now_ms;
+        self.last_at = now;
         self.cluster.clone_from(&view.name);
-        if let Some(now) = leadership {
-            if self.leadership.as_ref().is_some_and(|before| before.differs_from(&now)) {
-                self.elections.add_events(now_ms, 1.0);
+        if let Some(current) = leadership {
+            if self.leadership.as_ref().is_some_and(|before| before.differs_from(&current)) {
+                self.elections.add_events(now, 1.0);
             }
-            self.leadership = Some(now);
+            self.leadership = Some(current);
         }
         for node in &view.nodes {
             if let Some(member) = self.members.get_mut(&engine_id(node)) {
-                member.note_state(node, now_ms);
+                member.note_state(node, now);
             }
         }
     }
@@ -214,18 +225,18 @@ impl SignalHistory {
     }
 
     /// Drops what is too old to matter.
-    pub(crate) fn tidy(&mut self, now_ms: u64) {
+    pub(crate) fn tidy(&mut self, now: UnixTime) {
         for member in self.members.values_mut() {
             for by_peer in member.series.values_mut() {
-                by_peer.retain(|_, series| !series.is_outdated(now_ms));
+                by_peer.retain(|_, series| !series.is_outdated(now));
             }
             member.series.retain(|_, by_peer| !by_peer.is_empty());
-            member.episodes.retain(|_, episodes| now_ms.saturating_sub(episodes.failed_ms) <= WINDOW_MS);
+            member.episodes.retain(|_, episodes| now.since(episodes.failed_at) <= WINDOW);
         }
-        self.members.retain(|_, member| !member.series.is_empty() || member.has_restarted_within(now_ms, GROWTH_MS));
+        self.members.retain(|_, member| !member.series.is_empty() || member.has_restarted_within(now, GROWTH_WINDOW));
     }
 
-    pub(super) fn restarts(&self, node: &NodeView, now_ms: u64) -> Events {
-        self.members.get(&engine_id(node)).map(|member| member.restarts.events(now_ms)).unwrap_or_default()
+    pub(super) fn restarts(&self, node: &NodeView, now: UnixTime) -> Events {
+        self.members.get(&engine_id(node)).map(|member| member.restarts.events(now)).unwrap_or_default()
     }
 }

@@ -1,6 +1,7 @@
 //! Tests for the evaluator of the tables of signals, and for what it remembers.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::engine::ENGINES;
 use crate::insight::answer;
@@ -42,14 +43,14 @@ static TABLE: SignalTable = SignalTable {
     ..SignalTable::EMPTY
 };
 
-const BEGAN_MS: u64 = 1_800_000_000_000;
-const DAY_MS: u64 = 86_400_000;
+const BEGAN: UnixTime = UnixTime::from_secs(1_800_000_000);
+const DAY: Duration = Duration::from_secs(86_400);
 
 /// Three members, of which the third leads. They have run for a day.
 struct Cluster {
     view: ClusterView,
     past: SignalHistory,
-    now_ms: u64,
+    now: UnixTime,
 }
 
 impl Cluster {
@@ -57,21 +58,21 @@ impl Cluster {
         let mut view = healthy(3);
         view.session.hosting = Hosting::Attached;
         Arc::make_mut(&mut Arc::make_mut(&mut view.history).journals).unknown = [1, 2, 3].map(NodeId).into();
-        let mut cluster = Self { view, past: SignalHistory::default(), now_ms: BEGAN_MS };
+        let mut cluster = Self { view, past: SignalHistory::default(), now: BEGAN };
         for member in 1..=3 {
-            cluster.read(member, Reading::Started { at_ms: BEGAN_MS - DAY_MS, uptime_ms: DAY_MS });
+            cluster.read(member, Reading::Started { at_ms: BEGAN.saturating_sub(DAY).as_millis(), uptime: DAY });
         }
         cluster.wait(1);
         cluster
     }
 
     fn wait(&mut self, seconds: u64) {
-        self.now_ms += seconds * 1_000;
+        self.now += Duration::from_secs(seconds);
     }
 
     fn read(&mut self, member: u64, reading: Reading) {
-        self.past.look(&self.view, self.now_ms);
-        self.past.record(&TABLE, self.view.node(NodeId(member)).unwrap(), reading, self.now_ms);
+        self.past.look(&self.view, self.now);
+        self.past.record(&TABLE, self.view.node(NodeId(member)).unwrap(), reading, self.now);
     }
 
     fn count(&mut self, member: u64, source: Source, sum: f64) {
@@ -94,7 +95,7 @@ impl Cluster {
 
     fn restart(&mut self, member: u64) {
         self.wait(20);
-        self.read(member, Reading::Started { at_ms: self.now_ms, uptime_ms: 1_000 });
+        self.read(member, Reading::Started { at_ms: self.now.as_millis(), uptime: Duration::from_secs(1) });
     }
 
     /// Passes the past through its file format, as happens between two runs.
@@ -104,8 +105,8 @@ impl Cluster {
     }
 
     fn evaluate(&mut self) -> Evaluation {
-        self.past.look(&self.view, self.now_ms);
-        evaluate(&TABLE, &self.view, &mut self.past, BEGAN_MS, self.now_ms)
+        self.past.look(&self.view, self.now);
+        evaluate(&TABLE, &self.view, &mut self.past, BEGAN, self.now)
     }
 
     fn alarms(&mut self) -> Vec<(u64, Cause)> {
@@ -248,7 +249,7 @@ fn restarts_count_only_if_the_journal_shows_no_request() {
             cluster.restart(2);
         }
         let journals = Arc::make_mut(&mut Arc::make_mut(&mut cluster.view.history).journals);
-        journals.unplanned_restarts.insert(NodeId(2), vec![UnixTime::from_micros(cluster.now_ms * 1_000); unplanned]);
+        journals.unplanned_restarts.insert(NodeId(2), vec![cluster.now; unplanned]);
         assert_eq!(cluster.alarms(), expected);
     }
 }
@@ -314,7 +315,7 @@ fn past_stays_small_however_long_a_session_runs() {
         cluster.wait(1);
         cluster.read(1, Reading::observed(DELAY, 50.0));
         cluster.count(1, STALLS, second.into());
-        cluster.read(1, Reading::Watched { ms: 1_000 });
+        cluster.read(1, Reading::Watched(Duration::from_secs(1)));
     }
     let bytes = serde_json::to_vec(&cluster.past).unwrap().len();
     assert!(bytes < 20_000, "{bytes}");
@@ -326,14 +327,14 @@ fn absurd_numbers_in_a_stored_past_cause_no_panic() {
         cluster.restart(1);
         cluster.delays(4, [90.0, 1.0, 1.0]);
         cluster.trip(1, 2, 200.0);
-        let size = Value::Limited { value: cluster.now_ms as f64, limit: 1e13 };
+        let size = Value::Limited { value: cluster.now.as_millis() as f64, limit: 1e13 };
         cluster.read(2, Reading::Value { source: SIZE, peer: None, value: size });
         for source in [STALLS, SENT, STALLS, SENT] {
             cluster.wait(1);
-            cluster.count(2, source, cluster.now_ms as f64);
+            cluster.count(2, source, cluster.now.as_millis() as f64);
         }
         cluster.evaluate();
-        cluster.past.tidy(cluster.now_ms);
+        cluster.past.tidy(cluster.now);
     }
     let mut original = Cluster::new();
     exercise(&mut original);
@@ -344,7 +345,7 @@ fn absurd_numbers_in_a_stored_past_cause_no_panic() {
         let after = rest.trim_start_matches(|it: char| it.is_ascii_digit() || it == '.');
         for number in ["0", "18446744073709551615", "-1e308", "1e308"] {
             if let Ok(past) = serde_json::from_str(&format!("{before}{number}{after}")) {
-                let mut cluster = Cluster { view: original.view.clone(), past, now_ms: original.now_ms };
+                let mut cluster = Cluster { view: original.view.clone(), past, now: original.now };
                 cluster.evaluate();
                 exercise(&mut cluster);
                 tried += 1;
@@ -360,9 +361,9 @@ fn coverage_counts_only_what_this_run_has_read() {
     cluster.delays(3, [1.0; 3]);
     assert_eq!(cluster.evaluate().coverage.measured, ["processes"]);
     cluster.next_run(1);
-    let session_ms = cluster.now_ms;
+    let session_began = cluster.now;
     cluster.read(1, Reading::observed(DELAY, 1.0));
-    let coverage = evaluate(&TABLE, &cluster.view, &mut cluster.past, session_ms, cluster.now_ms).coverage;
+    let coverage = evaluate(&TABLE, &cluster.view, &mut cluster.past, session_began, cluster.now).coverage;
     assert_eq!(
         coverage.not_checked,
         ["the processes of n2 n3", "the disks (no write was timed)", "the links and client load"]
@@ -439,16 +440,16 @@ fn stalls_warn_on_every_engine_however_many_members_share_them() {
         assert!(!sources.is_empty());
         for (source, stalled) in sources.iter().flat_map(|source| [(*source, 1), (*source, 2), (*source, 3)]) {
             let stalls = if source.aggregation == Aggregation::Above(1e6) { 2.0 } else { 1.0 };
-            let Cluster { view, mut past, mut now_ms } = Cluster::new();
+            let Cluster { view, mut past, mut now } = Cluster::new();
             for count in [0.0, stalls] {
-                now_ms += 30_000;
-                past.look(&view, now_ms);
+                now += Duration::from_secs(30);
+                past.look(&view, now);
                 for node in &view.nodes {
                     let value = Value::Totals { sum: if node.id.0 <= stalled { count } else { 0.0 }, count: 100.0 };
-                    past.record(table, node, Reading::Value { source, peer: None, value }, now_ms);
+                    past.record(table, node, Reading::Value { source, peer: None, value }, now);
                 }
             }
-            let alarms = evaluate(table, &view, &mut past, BEGAN_MS, now_ms).alarms;
+            let alarms = evaluate(table, &view, &mut past, BEGAN, now).alarms;
             let named: Vec<_> = alarms.iter().map(|alarm| alarm.about.0).collect();
             assert_eq!(named, (1..=stalled).collect::<Vec<_>>(), "{source}");
         }

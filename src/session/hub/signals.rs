@@ -2,6 +2,7 @@
 //! the next run.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
@@ -14,10 +15,10 @@ use crate::raft::NodeId;
 use crate::session::past_file::PastFile;
 use crate::util::time::UnixTime;
 
-const EVALUATION_INTERVAL_MS: u64 = 150;
-const SAVE_INTERVAL_MS: u64 = 10_000;
+const EVALUATION_INTERVAL: Duration = Duration::from_millis(150);
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// A suspicion gets this much close watching. One that lasts must not cost traffic forever.
-const CLOSE_WATCH_MS: u64 = 30_000;
+const CLOSE_WATCH: Duration = Duration::from_secs(30);
 
 pub(super) struct Signals {
     table: &'static SignalTable,
@@ -25,32 +26,34 @@ pub(super) struct Signals {
     file: Option<PastFile>,
     past: SignalHistory,
     /// The Unix time at which the session began.
-    began_ms: u64,
+    began: UnixTime,
     unrecorded: Vec<(NodeId, Reading)>,
-    evaluated_ms: u64,
-    saved_ms: u64,
+    evaluated_at: UnixTime,
+    saved_at: UnixTime,
     saving: Option<JoinHandle<()>>,
     alarms: Vec<Alarm>,
     coverage: Option<Arc<Coverage>>,
     suspected: Vec<(NodeId, Cause)>,
-    close_until_ms: u64,
+    close_until: UnixTime,
 }
 
 impl Signals {
     pub(super) fn new(config: &HubConfig, unix_time: UnixTime) -> Self {
+        // The history is stored in whole milliseconds.
+        let began = UnixTime::from_millis(unix_time.as_millis());
         Self {
             table: config.signals,
             file: config.past_file.clone().filter(|_| config.reads_journals),
             past: config.past_file.as_ref().map(PastFile::load).unwrap_or_default(),
-            began_ms: unix_time.as_millis(),
+            began,
             unrecorded: Vec::new(),
-            evaluated_ms: 0,
-            saved_ms: unix_time.as_millis(),
+            evaluated_at: UnixTime::ZERO,
+            saved_at: began,
             saving: None,
             alarms: Vec::new(),
             coverage: None,
             suspected: Vec::new(),
-            close_until_ms: 0,
+            close_until: UnixTime::ZERO,
         }
     }
 
@@ -65,7 +68,7 @@ impl Signals {
 
     /// Makes the next update evaluate the table, because other evidence has arrived.
     pub(super) const fn invalidate(&mut self) {
-        self.evaluated_ms = 0;
+        self.evaluated_at = UnixTime::ZERO;
     }
 
     pub(super) fn alarms(&self) -> &[Alarm] {
@@ -83,33 +86,32 @@ impl Signals {
             return false;
         }
         // The session's own clock keeps the readings in order if the system clock is set.
-        let now_ms = self.began_ms + view.real_now.as_millis();
-        self.past.look(view, now_ms);
+        let now = self.began + Duration::from_millis(view.real_now.as_millis());
+        self.past.look(view, now);
         for (id, reading) in self.unrecorded.drain(..) {
             if let Some(node) = view.node(id) {
-                self.past.record(self.table, node, reading, now_ms);
+                self.past.record(self.table, node, reading, now);
             }
         }
-        if now_ms >= self.evaluated_ms + EVALUATION_INTERVAL_MS {
-            self.evaluate(view, now_ms);
+        if now >= self.evaluated_at + EVALUATION_INTERVAL {
+            self.evaluate(view, now);
         }
-        if now_ms >= self.saved_ms + SAVE_INTERVAL_MS {
-            self.saved_ms = now_ms;
-            self.past.tidy(now_ms);
+        if now >= self.saved_at + SAVE_INTERVAL {
+            self.saved_at = now;
+            self.past.tidy(now);
             self.start_saving();
         }
-        now_ms < self.close_until_ms
-            || self.alarms.iter().any(|alarm| alarm.kind.cause().is_some_and(Cause::is_about_speed))
+        now < self.close_until || self.alarms.iter().any(|alarm| alarm.kind.cause().is_some_and(Cause::is_about_speed))
     }
 
-    fn evaluate(&mut self, view: &ClusterView, now_ms: u64) {
-        self.evaluated_ms = now_ms;
-        let evaluation = signals::evaluate(self.table, view, &mut self.past, self.began_ms, now_ms);
+    fn evaluate(&mut self, view: &ClusterView, now: UnixTime) {
+        self.evaluated_at = now;
+        let evaluation = signals::evaluate(self.table, view, &mut self.past, self.began, now);
         let suspected: Vec<_> = evaluation.coverage.suspicions.iter().map(|it| (it.member, it.cause)).collect();
         if suspected.iter().any(|suspect| !self.suspected.contains(suspect)) {
-            self.close_until_ms = now_ms + CLOSE_WATCH_MS;
+            self.close_until = now + CLOSE_WATCH;
         } else if suspected.is_empty() {
-            self.close_until_ms = 0;
+            self.close_until = UnixTime::ZERO;
         }
         self.suspected = suspected;
         self.alarms = evaluation.alarms;
@@ -131,7 +133,7 @@ impl Signals {
         if let Some(saving) = self.saving.take() {
             let _ = saving.await;
         }
-        self.past.tidy(self.evaluated_ms.max(self.began_ms) + EVALUATION_INTERVAL_MS);
+        self.past.tidy(self.evaluated_at.max(self.began) + EVALUATION_INTERVAL);
         self.start_saving();
         if let Some(saving) = self.saving.take() {
             let _ = saving.await;

@@ -103,6 +103,8 @@ impl MemberTracker {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
     use crate::engine::EngineOptions;
     use crate::engine::polled::directory::Directory;
@@ -117,7 +119,7 @@ mod tests {
                 let roles = [SourceRole::Position, SourceRole::Details];
                 let mut tracker =
                     MemberTracker::new(config, roles.map(|role| SourceSpec { name: "", provides: "", role }));
-                let signals = vec![Reading::Started { at_ms: 5_000, uptime_ms: 1_000 }];
+                let signals = vec![Reading::Started { at_ms: 5_000, uptime: Duration::from_secs(1) }];
                 let replies = [
                     SourceReading { member: Some("m1".into()), ..SourceReading::default() },
                     SourceReading { only_for: Some(sender.into()), signals, ..SourceReading::default() },
