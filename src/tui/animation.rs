@@ -17,18 +17,17 @@ use super::update::update;
 use super::view;
 use crate::drill::scene::Scene;
 use crate::session::Session;
+use crate::util::time::{RealTime, Span};
 
 const SCREEN: Rect = Rect { x: 0, y: 0, width: 104, height: 35 };
 /// The number of rows at the bottom that hold notices and key hints. The image leaves them out.
 const KEY_ROWS: u16 = 2;
 
-/// The interval between polls of the cluster, in milliseconds. `FRAME_MS` is the interval between
-/// frames.
-const TICK_MS: u64 = 10;
-const FRAME_MS: u64 = 100;
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+const FRAME_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a scene's finished step stays on screen, so that the viewer can read it.
-const READING_MS: u64 = 3_000;
-const STEP_TIMEOUT_MS: u64 = 180_000;
+const READING_TIME: Duration = Duration::from_secs(3);
+const STEP_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// The SVG elements of one screen: backgrounds and texts.
 pub(super) type Frame = [Vec<String>; 2];
@@ -44,31 +43,31 @@ pub(crate) async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) 
     update(&mut state, UiEvent::Resize { width: SCREEN.width, height: SCREEN.height });
     let image = Rect { height: SCREEN.height - KEY_ROWS, ..SCREEN };
     let mut frames = Vec::new();
-    let mut began_ms = 0;
-    let mut ready_ms = 0;
+    let mut began = RealTime::ZERO;
+    let mut ready_for = Duration::ZERO;
     while let Some(show) = active_show(&state) {
-        let now_ms = state.clock.now_ms() + TICK_MS;
-        let is_late = now_ms > began_ms + STEP_TIMEOUT_MS;
+        let now = state.clock.now() + POLL_INTERVAL;
+        let is_late = now > began + STEP_TIMEOUT;
         if let Some(reason) = show.error.clone().or_else(|| is_late.then(|| show.wait_reason(&state.view))) {
             return Err(reason);
         }
         // Start recording frames when the first step of the presentation is done. An image viewer
         // without animation shows only the first frame, so that frame should show a working
         // cluster.
-        if now_ms.is_multiple_of(FRAME_MS) && (show.is_ready() || !frames.is_empty()) {
+        if now.as_micros().is_multiple_of(FRAME_INTERVAL.micros()) && (show.is_ready() || !frames.is_empty()) {
             let mut buffer = Buffer::empty(SCREEN);
             view::draw(&state, theme, SCREEN, &mut buffer);
             buffer.resize(image);
             frames.push(svg_elements(&buffer));
         }
-        let mut events = vec![UiEvent::Tick { now_ms }];
-        ready_ms = if show.is_ready() { ready_ms + TICK_MS } else { 0 };
-        if ready_ms > READING_MS && show.is_over() {
+        let mut events = vec![UiEvent::Tick { now }];
+        ready_for = if show.is_ready() { ready_for + POLL_INTERVAL } else { Duration::ZERO };
+        if ready_for > READING_TIME && show.is_over() {
             break;
-        } else if ready_ms > READING_MS || show.is_asking() {
+        } else if ready_for > READING_TIME || show.is_asking() {
             events.push(UiEvent::Key(Key::plain(KeyCode::PageDown)));
-            began_ms = now_ms;
-            ready_ms = 0;
+            began = now;
+            ready_for = Duration::ZERO;
         }
         events.extend(std::iter::from_fn(|| channels.observations.try_recv().ok()).map(UiEvent::Observed));
         events.push(UiEvent::View(views.borrow().clone()));
@@ -77,7 +76,7 @@ pub(crate) async fn record(session: Session, scenes: Vec<Scene>, theme: &Theme) 
                 channels.requests.try_send(request).map_err(|_| "the cluster has stopped")?;
             }
         }
-        tokio::time::sleep(Duration::from_millis(TICK_MS)).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(to_svg(image, &frames))
 }
@@ -112,7 +111,7 @@ fn layer(frames: &[Frame], layer: usize) -> String {
             "<g display=\"{}\"><animate attributeName=\"display\" calcMode=\"discrete\" repeatCount=\"indefinite\" \
              dur=\"{}ms\" keyTimes=\"{}\" values=\"{}\"/>\n{elements}</g>",
             values[0],
-            frames.len() as u64 * FRAME_MS,
+            (FRAME_INTERVAL * frames.len() as u32).as_millis(),
             times.join(";"),
             values.join(";"),
         );

@@ -31,6 +31,7 @@ use crate::recording::{DEFAULT_LIMIT_BYTES, FILE_LIMIT_BYTES, Record, RecordedLa
 use crate::session::{Channels, Session};
 use crate::util::output;
 use crate::util::signals::{self, Signals};
+use crate::util::time::RealTime;
 
 /// The tick interval while the dashboard is idle.
 const SECOND: Duration = Duration::from_secs(1);
@@ -98,8 +99,8 @@ pub(crate) async fn run(session: Session, options: TuiOptions) -> Result<ExitRea
 struct ActiveReplay {
     replay: Replay,
     state: State,
-    /// When playback last advanced, in milliseconds since the console started.
-    played_ms: u64,
+    /// When playback last advanced.
+    played_at: RealTime,
 }
 
 /// The running dashboard, which connects a session to the terminal.
@@ -182,7 +183,7 @@ impl App {
         state.session.set_capabilities(capabilities);
         state.requests.clear_pending();
         replay.show(&mut state);
-        self.past = Some(Box::new(ActiveReplay { replay, played_ms: state.clock.now_ms(), state }));
+        self.past = Some(Box::new(ActiveReplay { replay, played_at: state.clock.now(), state }));
     }
 
     /// Moves within the history, entering or leaving replay mode as needed.
@@ -193,7 +194,7 @@ impl App {
         let Some(past) = &mut self.past else { return };
         let is_live = past.replay.position().is_live;
         let is_inside = past.replay.seek(seek) && seek != Seek::Last;
-        past.played_ms = past.state.clock.now_ms();
+        past.played_at = past.state.clock.now();
         past.replay.show(&mut past.state);
         if is_live && !is_inside {
             self.leave_replay();
@@ -211,9 +212,9 @@ impl App {
     /// Advances the replay if it is playing.
     fn play(&mut self) {
         let Some(past) = self.past.as_mut().filter(|past| past.replay.position().is_playing) else { return };
-        let elapsed_ms = past.state.clock.now_ms().saturating_sub(past.played_ms);
-        past.played_ms = past.state.clock.now_ms();
-        let is_playing = past.replay.play(elapsed_ms);
+        let elapsed = past.state.clock.now().since(past.played_at);
+        past.played_at = past.state.clock.now();
+        let is_playing = past.replay.play(elapsed);
         past.replay.show(&mut past.state);
         if !is_playing && past.replay.position().is_live {
             self.leave_replay();
@@ -222,7 +223,7 @@ impl App {
 
     /// Adds cluster views and cluster events to the recording.
     fn record(&mut self, event: &UiEvent) {
-        let at_ms = self.state.clock.now_ms();
+        let at_ms = self.state.clock.now().as_millis();
         match event {
             UiEvent::View(view) => changes::record_view(&mut self.recorder, at_ms, &self.state.view, view),
             UiEvent::Observed(Observation::Event(event)) => {
@@ -236,7 +237,7 @@ impl App {
     fn record_layout(&mut self) {
         let layout = self.state.recorded_layout();
         if self.recorded_layout.replace(layout) != Some(layout) {
-            self.recorder.record(self.state.clock.now_ms(), Record::Layout(layout));
+            self.recorder.record(self.state.clock.now().as_millis(), Record::Layout(layout));
         }
     }
 
@@ -347,8 +348,8 @@ impl App {
             if matches!(events.first(), Some(UiEvent::Key(_) | UiEvent::Mouse(_) | UiEvent::Resize { .. })) {
                 frame_due = frame_due.min(Instant::now() + INPUT_FRAME_DELAY);
             }
-            let now_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-            for event in std::iter::once(UiEvent::Tick { now_ms }).chain(events) {
+            let now = RealTime::from_millis(start.elapsed().as_millis() as u64);
+            for event in std::iter::once(UiEvent::Tick { now }).chain(events) {
                 if let Err(ended) = self.handle(event) {
                     return ended;
                 }
@@ -356,7 +357,7 @@ impl App {
             if std::mem::take(&mut self.has_terminal_replies) {
                 frame_due = frame_due.min(Instant::now());
             }
-            if now_ms / 1000 != std::mem::replace(&mut second, now_ms / 1000) {
+            if now.as_secs() != std::mem::replace(&mut second, now.as_secs()) {
                 self.reload_theme();
             }
             if second >= saved + SAVE_INTERVAL.as_secs() {
@@ -544,7 +545,7 @@ impl App {
                 self.leave_replay();
                 return Ok(drills::stop_all(&mut self.state));
             }
-            Effect::Record(record) => self.recorder.record(self.state.clock.now_ms(), record),
+            Effect::Record(record) => self.recorder.record(self.state.clock.now().as_millis(), record),
             Effect::SaveRecording => self.save_recording(),
             Effect::Copy(what) => self.copy(&what)?,
             Effect::SaveScreen => self.save_screen(),

@@ -1,6 +1,7 @@
 //! The parts of the screen that the state refers to: panes, pages and messages.
 
 use crate::raft::Index;
+use crate::util::time::RealTime;
 
 /// A pane that can have the focus.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -73,6 +74,6 @@ pub struct Toast {
     /// The sanitized message.
     pub text: String,
     pub tone: Tone,
-    /// The expiry time, in milliseconds of real time.
-    pub until_ms: u64,
+    /// When the toast disappears.
+    pub until: RealTime,
 }

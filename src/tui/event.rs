@@ -8,6 +8,7 @@ use std::sync::Arc;
 use super::input::TerminalReply;
 use super::panels::drills::DrillUpdate;
 use crate::model::{ClusterView, Observation};
+use crate::util::time::RealTime;
 
 /// An event that updates the dashboard's state.
 #[derive(Clone, Debug)]
@@ -24,8 +25,8 @@ pub enum UiEvent {
         height: u16,
     },
     Tick {
-        /// Real time since the console started, in milliseconds.
-        now_ms: u64,
+        /// Real time since the console started.
+        now: RealTime,
     },
     /// The session published a new view of the cluster.
     View(Arc<ClusterView>),

@@ -5,20 +5,21 @@
 //! while the cluster runs in real time.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use crate::model::{ClusterView, SentMessage};
 use crate::raft::{Index, MessageKind, NodeId};
 use crate::util::time::ClusterDuration;
 
-/// The minimum and maximum duration of a message's animation, in milliseconds of real time.
-const ANIMATION_MS: (u64, u64) = (400, 1_200);
+/// The minimum and maximum duration of a message's animation.
+const ANIMATION_TIME: (Duration, Duration) = (Duration::from_millis(400), Duration::from_millis(1_200));
 /// How much longer than its journey a message stays on the screen, to make up for the frames at both ends.
-const LINGER_MS: u64 = 150;
+const LINGER: Duration = Duration::from_millis(150);
 /// The duration of a lost message's animation.
-const LOST_MS: u64 = 900;
+const LOST_TIME: Duration = Duration::from_millis(900);
 /// The animation time of a heartbeat, or of an entry from the load generator. Only a sample of
 /// these messages is animated.
-const SAMPLE_MS: u64 = 1_600;
+const SAMPLE_TIME: Duration = Duration::from_millis(1_600);
 /// The maximum number of messages on the screen. The oldest are dropped.
 const FLIGHTS_MAX: usize = 48;
 
@@ -29,20 +30,20 @@ pub(crate) struct Flight {
     pub message: SentMessage,
     /// A heartbeat, or the reply to one.
     pub is_heartbeat: bool,
-    age_ms: u64,
-    duration_ms: u64,
+    age: Duration,
+    duration: Duration,
 }
 
 impl Flight {
     /// Returns the message's progress, from 0 at the sender to 1 at the receiver.
     pub(crate) fn progress(&self) -> f64 {
-        let part = self.age_ms as f64 / self.duration_ms.max(1) as f64;
+        let part = self.age.as_millis() as f64 / self.duration.as_millis().max(1) as f64;
         if self.is_lost() { part.min(0.5) } else { part.min(1.0) }
     }
 
     /// Returns whether the message is lost and has reached the end of its animation path.
     pub(crate) fn has_vanished(&self) -> bool {
-        self.is_lost() && self.age_ms * 2 >= self.duration_ms
+        self.is_lost() && self.age * 2 >= self.duration
     }
 
     pub(crate) const fn is_lost(&self) -> bool {
@@ -85,10 +86,10 @@ impl Flights {
     pub(crate) fn at(view: &ClusterView) -> Self {
         let flight = |(from, message): (NodeId, SentMessage)| {
             let due_at = message.due_at.filter(|due_at| *due_at >= view.now)?;
-            let age_ms = real_ms(view, view.now.checked_since(message.sent_at)?);
+            let age = real_time(view, view.now.checked_since(message.sent_at)?);
             let confirmed = view.node(message.to)?.follower(from).and_then(|follower| follower.match_index);
-            let duration_ms = real_ms(view, due_at.since(message.sent_at));
-            Some(Flight { from, message, is_heartbeat: is_quiet(&message, confirmed), age_ms, duration_ms })
+            let duration = real_time(view, due_at.since(message.sent_at));
+            Some(Flight { from, message, is_heartbeat: is_quiet(&message, confirmed), age, duration })
         };
         let drawn = sent(view).filter(|_| view.pace.is_slow() || view.stopped).filter_map(flight).collect();
         Self { drawn, seen: BTreeMap::new() }
@@ -103,26 +104,26 @@ impl Flights {
         if is_stream && (is_reply || message.due_at.is_none() || self.drawn.iter().any(is_sampled)) {
             return;
         }
-        let duration_ms = match message.due_at {
-            None => LOST_MS,
-            Some(_) if is_stream => SAMPLE_MS,
+        let duration = match message.due_at {
+            None => LOST_TIME,
+            Some(_) if is_stream => SAMPLE_TIME,
             Some(due_at) => {
-                let travel_ms = real_ms(view, due_at.since(message.sent_at));
-                (travel_ms + LINGER_MS).clamp(ANIMATION_MS.0, ANIMATION_MS.1)
+                let travel = real_time(view, due_at.since(message.sent_at));
+                (travel + LINGER).clamp(ANIMATION_TIME.0, ANIMATION_TIME.1)
             }
         };
         if self.drawn.len() >= FLIGHTS_MAX {
             self.drawn.pop_front();
         }
-        self.drawn.push_back(Flight { from, message, is_heartbeat: is_quiet, age_ms: 0, duration_ms });
+        self.drawn.push_back(Flight { from, message, is_heartbeat: is_quiet, age: Duration::ZERO, duration });
     }
 
     /// Advances the messages by this much real time.
-    pub(crate) fn advance(&mut self, by_ms: u64) {
+    pub(crate) fn advance(&mut self, by: Duration) {
         for flight in &mut self.drawn {
-            flight.age_ms = flight.age_ms.saturating_add(by_ms);
+            flight.age = flight.age.saturating_add(by);
         }
-        self.drawn.retain(|flight| flight.age_ms < flight.duration_ms);
+        self.drawn.retain(|flight| flight.age < flight.duration);
     }
 
     /// Returns the messages, oldest first.
@@ -149,9 +150,9 @@ fn is_quiet(message: &SentMessage, confirmed: Option<Index>) -> bool {
             && message.index <= confirmed)
 }
 
-/// Converts cluster time to milliseconds of real time.
-fn real_ms(view: &ClusterView, span: ClusterDuration) -> u64 {
-    view.pace.to_real(span).as_millis() as u64
+/// Converts cluster time to real time, in the whole milliseconds by which animations advance.
+fn real_time(view: &ClusterView, span: ClusterDuration) -> Duration {
+    Duration::from_millis(view.pace.to_real(span).as_millis() as u64)
 }
 
 /// Describes a message for readers who do not know the protocol.

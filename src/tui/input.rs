@@ -8,22 +8,23 @@
 use std::time::Duration;
 
 use super::event::{Key, KeyCode, Mouse, MouseAction, UiEvent};
+use crate::util::time::RealTime;
 
 /// How long to wait after ESC for the rest of a sequence.
-const ESCAPE_TIMEOUT_MS: u64 = 100;
+const ESCAPE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// An ESC that was reported as the Esc key may really have started a slow escape sequence. For this
 /// long afterwards, further bytes may still be parsed as the rest of that sequence.
-const LATE_SEQUENCE_MS: u64 = 1_000;
+const LATE_SEQUENCE_TIME: Duration = Duration::from_secs(1);
 
-/// The maximum pause within an escape sequence. `SEQUENCE_TIMEOUT_MS` limits the sequence's total
+/// The maximum pause within an escape sequence. `SEQUENCE_TIMEOUT` limits the sequence's total
 /// duration.
-const SEQUENCE_IDLE_MS: u64 = 1_000;
-const SEQUENCE_TIMEOUT_MS: u64 = 5_000;
+const SEQUENCE_IDLE: Duration = Duration::from_secs(1);
+const SEQUENCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The longest time that may pass between two bytes of a paste. `PASTE_MAX` limits the size of a
 /// paste, and further bytes are dropped.
-const PASTE_IDLE_MS: u64 = 5_000;
+const PASTE_IDLE: Duration = Duration::from_secs(5);
 const PASTE_MAX: usize = 1 << 20;
 
 /// The maximum number of bytes kept from an OSC or DCS string.
@@ -75,14 +76,14 @@ enum ParseState {
 #[derive(Debug, Default)]
 pub(crate) struct InputParser {
     state: ParseState,
-    begun_ms: u64,
-    last_ms: u64,
+    begun: RealTime,
+    last_at: RealTime,
     /// When a lone ESC was last reported as the Esc key.
-    escaped_ms: Option<u64>,
+    escaped_at: Option<RealTime>,
     /// A byte that may start a sequence, and is reported as a key if nothing follows.
     ambiguous_key: Option<u8>,
     /// A `[` or `]` that was reported as a key, and when. It may still be part of a very slow reply.
-    reported_bracket: Option<(u8, u64)>,
+    reported_bracket: Option<(u8, RealTime)>,
     /// Whether replies to the startup queries are still expected.
     expects_replies: bool,
     previous_byte: u8,
@@ -95,44 +96,44 @@ impl InputParser {
         Self { expects_replies: true, ..Self::default() }
     }
 
-    /// Parses bytes that arrived at `now_ms`, and appends the resulting events to `events`.
-    pub(crate) fn read(&mut self, bytes: &[u8], now_ms: u64, events: &mut Vec<UiEvent>) {
-        self.expire(now_ms, events);
+    /// Parses bytes that arrived at `now`, and appends the resulting events to `events`.
+    pub(crate) fn read(&mut self, bytes: &[u8], now: RealTime, events: &mut Vec<UiEvent>) {
+        self.expire(now, events);
         for byte in bytes {
-            self.last_ms = now_ms;
-            self.feed(*byte, now_ms, events);
+            self.last_at = now;
+            self.feed(*byte, now, events);
             self.previous_byte = *byte;
         }
     }
 
     /// Returns when the current sequence times out, unless more bytes arrive.
-    pub(crate) fn deadline_ms(&self) -> Option<u64> {
+    pub(crate) fn deadline(&self) -> Option<RealTime> {
         match self.state {
             ParseState::Nothing => None,
-            ParseState::Escape | ParseState::TwoEscapes => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
-            _ if self.ambiguous_key.is_some() => Some(self.last_ms + ESCAPE_TIMEOUT_MS),
-            ParseState::Paste(_) => Some(self.last_ms + PASTE_IDLE_MS),
-            _ => Some((self.last_ms + SEQUENCE_IDLE_MS).min(self.begun_ms + SEQUENCE_TIMEOUT_MS)),
+            ParseState::Escape | ParseState::TwoEscapes => Some(self.last_at + ESCAPE_TIMEOUT),
+            _ if self.ambiguous_key.is_some() => Some(self.last_at + ESCAPE_TIMEOUT),
+            ParseState::Paste(_) => Some(self.last_at + PASTE_IDLE),
+            _ => Some((self.last_at + SEQUENCE_IDLE).min(self.begun + SEQUENCE_TIMEOUT)),
         }
     }
 
     /// Ends the current sequence if it has timed out.
-    pub(crate) fn expire(&mut self, now_ms: u64, events: &mut Vec<UiEvent>) {
-        if self.deadline_ms().is_none_or(|due_ms| now_ms < due_ms) {
+    pub(crate) fn expire(&mut self, now: RealTime, events: &mut Vec<UiEvent>) {
+        if self.deadline().is_none_or(|due| now < due) {
             return;
         }
         let state = std::mem::take(&mut self.state);
         match (self.ambiguous_key.take(), state) {
             (Some(byte), _) => {
-                self.reported_bracket = (byte != b'P').then_some((byte, now_ms));
+                self.reported_bracket = (byte != b'P').then_some((byte, now));
                 events.push(key(KeyCode::Char(char::from(byte))));
             }
             (None, ParseState::TwoEscapes) => {
-                self.escaped_ms = Some(now_ms);
+                self.escaped_at = Some(now);
                 events.extend([key(KeyCode::Esc), key(KeyCode::Esc)]);
             }
             (None, ParseState::Escape) => {
-                self.escaped_ms = Some(now_ms);
+                self.escaped_at = Some(now);
                 events.push(key(KeyCode::Esc));
             }
             (None, ParseState::Paste(text)) => events.extend(paste_event(&text)),
@@ -140,19 +141,19 @@ impl InputParser {
         }
     }
 
-    fn begin(&mut self, state: ParseState, now_ms: u64) {
+    fn begin(&mut self, state: ParseState, now: RealTime) {
         self.state = state;
-        self.begun_ms = now_ms;
+        self.begun = now;
     }
 
-    fn feed(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+    fn feed(&mut self, byte: u8, now: RealTime, events: &mut Vec<UiEvent>) {
         // Another byte has arrived, so the ambiguous byte was part of a sequence.
         self.ambiguous_key = None;
         match std::mem::take(&mut self.state) {
-            ParseState::Nothing => self.feed_outside_sequence(byte, now_ms, events),
+            ParseState::Nothing => self.feed_outside_sequence(byte, now, events),
             ParseState::Character { left, mut bytes } => {
                 if byte & 0xc0 != 0x80 {
-                    return self.feed_outside_sequence(byte, now_ms, events);
+                    return self.feed_outside_sequence(byte, now, events);
                 }
                 bytes.push(byte);
                 if left > 1 {
@@ -160,14 +161,14 @@ impl InputParser {
                 } else if let Some(c) = str::from_utf8(&bytes).ok().and_then(|text| text.chars().next()) {
                     match c {
                         // These are C1 control codes, encoded as UTF-8.
-                        '\u{80}'..='\u{9f}' => self.control(c as u8, now_ms),
+                        '\u{80}'..='\u{9f}' => self.control(c as u8, now),
                         c => events.push(key(KeyCode::Char(c))),
                     }
                 }
             }
-            ParseState::Escape => self.after_escape(byte, now_ms, events),
-            ParseState::TwoEscapes => self.after_two_escapes(byte, now_ms, events),
-            ParseState::Csi(bytes) => self.csi(bytes, byte, now_ms, events),
+            ParseState::Escape => self.after_escape(byte, now, events),
+            ParseState::TwoEscapes => self.after_two_escapes(byte, now, events),
+            ParseState::Csi(bytes) => self.csi(bytes, byte, now, events),
             // Konsole and old GNOME terminals put modifiers here: `ESC O 2 P`.
             ParseState::Ss3 if byte.is_ascii_digit() || byte == b';' => self.state = ParseState::Ss3,
             ParseState::Ss3 => events.extend(match byte {
@@ -184,7 +185,7 @@ impl InputParser {
                 b'\\' if escaped => events.extend(parse_control_string(&text)),
                 ESC => self.state = ParseState::Text { escaped: true, text },
                 // A new escape sequence began before the control string ended. Discard the string.
-                byte if escaped && self.start_sequence(byte, now_ms) => {}
+                byte if escaped && self.start_sequence(byte, now) => {}
                 _ => {
                     if text.len() < TEXT_MAX {
                         text.push(byte);
@@ -207,16 +208,16 @@ impl InputParser {
         }
     }
 
-    fn after_escape(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+    fn after_escape(&mut self, byte: u8, now: RealTime, events: &mut Vec<UiEvent>) {
         match byte {
-            ESC => self.begin(ParseState::TwoEscapes, now_ms),
+            ESC => self.begin(ParseState::TwoEscapes, now),
             // The Linux console sends Shift-Tab as ESC followed by Tab.
             b'\t' => events.push(key(KeyCode::BackTab)),
-            _ if self.start_sequence(byte, now_ms) => {}
+            _ if self.start_sequence(byte, now) => {}
             _ => {
                 // ESC followed by a character means Alt with that character.
                 let before = events.len();
-                self.feed_outside_sequence(byte, now_ms, events);
+                self.feed_outside_sequence(byte, now, events);
                 if let Some(UiEvent::Key(key)) = events.get_mut(before) {
                     key.alt = true;
                 }
@@ -224,24 +225,24 @@ impl InputParser {
         }
     }
 
-    fn after_two_escapes(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+    fn after_two_escapes(&mut self, byte: u8, now: RealTime, events: &mut Vec<UiEvent>) {
         if !matches!(byte, b'[' | b'O') {
             events.push(key(KeyCode::Esc));
         }
-        self.after_escape(byte, now_ms, events);
+        self.after_escape(byte, now, events);
     }
 
     /// Handles a byte outside any sequence.
-    fn feed_outside_sequence(&mut self, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
-        if let Some((bracket, reported_ms)) = self.reported_bracket.take()
-            && now_ms <= reported_ms + LATE_SEQUENCE_MS
+    fn feed_outside_sequence(&mut self, byte: u8, now: RealTime, events: &mut Vec<UiEvent>) {
+        if let Some((bracket, reported_at)) = self.reported_bracket.take()
+            && now <= reported_at + LATE_SEQUENCE_TIME
             && (byte.is_ascii_digit() || (bracket == b'[' && b"?<>=IOM".contains(&byte)))
         {
-            self.start_sequence(bracket, now_ms);
-            return self.feed(byte, now_ms, events);
+            self.start_sequence(bracket, now);
+            return self.feed(byte, now, events);
         }
-        let late = self.escaped_ms.take().is_some_and(|escaped_ms| now_ms <= escaped_ms + LATE_SEQUENCE_MS);
-        if late && self.start_sequence(byte, now_ms) {
+        let late = self.escaped_at.take().is_some_and(|escaped_at| now <= escaped_at + LATE_SEQUENCE_TIME);
+        if late && self.start_sequence(byte, now) {
             // `byte` is either a key pressed after Esc, or the rest of an escape sequence that
             // arrived slowly. Of the bytes that start a sequence, some are also bound to an
             // action. Remember those, so that they can be reported as keys if nothing follows.
@@ -249,7 +250,7 @@ impl InputParser {
             return;
         }
         match byte {
-            ESC => self.begin(ParseState::Escape, now_ms),
+            ESC => self.begin(ParseState::Escape, now),
             b'\r' => events.push(key(KeyCode::Enter)),
             // CRLF ends one line. A second Enter could confirm what the first has asked for.
             b'\n' if self.previous_byte == b'\r' => {}
@@ -259,14 +260,14 @@ impl InputParser {
             0x01..=0x1a => events.push(ctrl(char::from(byte - 1 + b'a'))),
             0x1c..=0x1f => events.push(ctrl(char::from(byte - 0x1c + b'4'))),
             b' '..=b'~' => events.push(key(KeyCode::Char(char::from(byte)))),
-            0x80..=0x9f => self.control(byte, now_ms),
+            0x80..=0x9f => self.control(byte, now),
             0xc2..=0xf4 => {
                 let left = match byte {
                     0xc2..=0xdf => 1,
                     0xe0..=0xef => 2,
                     _ => 3,
                 };
-                self.begin(ParseState::Character { left, bytes: vec![byte] }, now_ms);
+                self.begin(ParseState::Character { left, bytes: vec![byte] }, now);
             }
             // No other byte value can start a UTF-8 character.
             _ => {}
@@ -274,27 +275,27 @@ impl InputParser {
     }
 
     /// Handles a C1 control code, which is equivalent to ESC followed by `byte - 0x40`.
-    fn control(&mut self, byte: u8, now_ms: u64) {
-        self.start_sequence(byte - 0x40, now_ms);
+    fn control(&mut self, byte: u8, now: RealTime) {
+        self.start_sequence(byte - 0x40, now);
     }
 
     /// Starts the sequence that `byte` introduces after ESC. Returns `false` if there is no such
     /// sequence.
-    fn start_sequence(&mut self, byte: u8, now_ms: u64) -> bool {
+    fn start_sequence(&mut self, byte: u8, now: RealTime) -> bool {
         let state = match byte {
             b'[' => ParseState::Csi(Vec::new()),
             b'O' => ParseState::Ss3,
             b']' | b'P' | b'X' | b'^' | b'_' => ParseState::Text { escaped: false, text: vec![byte] },
             _ => return false,
         };
-        self.begin(state, now_ms);
+        self.begin(state, now);
         true
     }
 
-    fn csi(&mut self, mut bytes: Vec<u8>, byte: u8, now_ms: u64, events: &mut Vec<UiEvent>) {
+    fn csi(&mut self, mut bytes: Vec<u8>, byte: u8, now: RealTime, events: &mut Vec<UiEvent>) {
         bytes.push(byte);
         match byte {
-            ESC => self.begin(ParseState::Escape, now_ms),
+            ESC => self.begin(ParseState::Escape, now),
             0x18 | 0x1a => {}
             // In rxvt, a key pressed with Shift is sent as one number and a final `$`. A terminal
             // report can contain `$` too, but has two numbers before it and does not end there.
@@ -303,7 +304,7 @@ impl InputParser {
             b'[' if bytes.len() == 1 => self.state = ParseState::Csi(bytes),
             b'A'..=b'E' if bytes == [b'[', byte] => events.push(key(KeyCode::F(1 + byte - b'A'))),
             b'M' if bytes.len() == 1 => self.state = ParseState::Mouse(3),
-            b'~' if bytes == b"200~" => self.begin(ParseState::Paste(Vec::new()), now_ms),
+            b'~' if bytes == b"200~" => self.begin(ParseState::Paste(Vec::new()), now),
             0x40..=0x7e => match parse_csi_reply(&bytes).filter(|_| self.expects_replies) {
                 Some(reply) => {
                     self.expects_replies = reply != TerminalReply::End;

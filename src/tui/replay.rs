@@ -4,6 +4,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::action::ReplayAction;
 use super::changes::is_unchanged;
@@ -267,10 +268,10 @@ impl Replay {
         true
     }
 
-    /// Advances playback by `elapsed_ms` of real time. Returns `false` once the end is reached.
-    pub(crate) fn play(&mut self, elapsed_ms: u64) -> bool {
+    /// Advances playback by `elapsed`. Returns `false` once the end is reached.
+    pub(crate) fn play(&mut self, elapsed: Duration) -> bool {
         let (recorded, real) = SPEEDS[self.position.speed];
-        let to_ms = self.position.at_ms + (elapsed_ms * recorded / real).max(1);
+        let to_ms = self.position.at_ms + (elapsed.as_millis() as u64 * recorded / real).max(1);
         self.seek_to_ms(to_ms.min(self.position.last_ms));
         self.position.is_playing = to_ms < self.position.last_ms;
         self.position.is_playing

@@ -150,7 +150,7 @@ impl State {
         if self.replay.is_some() {
             return Duration::ZERO;
         }
-        Duration::from_millis(self.clock.now_ms().saturating_sub(self.clock.view_at_ms()))
+        self.clock.now().since(self.clock.view_at())
     }
 
     /// Brings a countdown up to date. `left` is its value in the latest cluster view.
@@ -344,36 +344,36 @@ impl Default for DisplayState {
 #[derive(Clone, Debug, Default)]
 #[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
 pub struct UiClock {
-    now_ms: u64,
+    now: RealTime,
     /// When the latest cluster view arrived.
-    view_at_ms: u64,
+    view_at: RealTime,
     /// When text was last pasted.
-    pasted_at_ms: Option<u64>,
+    pasted_at: Option<RealTime>,
 }
 
 impl UiClock {
-    pub(crate) const fn now_ms(&self) -> u64 {
-        self.now_ms
+    pub(crate) const fn now(&self) -> RealTime {
+        self.now
     }
 
-    pub(crate) fn advance_to(&mut self, now_ms: u64) {
-        self.now_ms = now_ms;
+    pub(crate) fn advance_to(&mut self, now: RealTime) {
+        self.now = now;
     }
 
-    pub(crate) const fn view_at_ms(&self) -> u64 {
-        self.view_at_ms
+    pub(crate) const fn view_at(&self) -> RealTime {
+        self.view_at
     }
 
-    pub(crate) const fn pasted_at_ms(&self) -> Option<u64> {
-        self.pasted_at_ms
+    pub(crate) const fn pasted_at(&self) -> Option<RealTime> {
+        self.pasted_at
     }
 
     pub(crate) fn record_view(&mut self) {
-        self.view_at_ms = self.now_ms;
+        self.view_at = self.now;
     }
 
     pub(crate) fn record_paste(&mut self) {
-        self.pasted_at_ms = Some(self.now_ms);
+        self.pasted_at = Some(self.now);
     }
 }
 

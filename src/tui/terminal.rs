@@ -9,7 +9,7 @@ use std::io::{self, BufWriter, IsTerminal as _, PipeReader, PipeWriter, Stdout, 
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crossterm::cursor::{Hide, MoveTo, Show};
 use crossterm::event::{DisableBracketedPaste, EnableBracketedPaste};
@@ -30,6 +30,7 @@ use super::event::UiEvent;
 use super::glyphs;
 use super::input::{InputParser, STARTUP_QUERIES};
 use crate::util::codec::base64;
+use crate::util::time::RealTime;
 
 /// Whether the terminal is in raw mode and needs to be restored.
 static IS_RAW: AtomicBool = AtomicBool::new(false);
@@ -254,10 +255,10 @@ fn read_keys(
 ) -> io::Result<()> {
     let opened = Instant::now();
     let mut bytes = [0; 4096];
-    let now_ms = || u64::try_from(opened.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let now = || RealTime::after(opened.elapsed());
     loop {
-        let left_ms = input.deadline_ms().map(|due_ms| due_ms.saturating_sub(now_ms()));
-        let left = left_ms.and_then(|ms| Timespec::try_from(Duration::from_millis(ms)).ok());
+        let left = input.deadline().map(|due| due.since(now()));
+        let left = left.and_then(|left| Timespec::try_from(left).ok());
         let mut waiting = [PollFd::new(tty, PollFlags::IN), PollFd::new(stopped, PollFlags::IN)];
         match poll(&mut waiting, left.as_ref()) {
             Ok(_) => {}
@@ -270,11 +271,11 @@ fn read_keys(
         let mut events = Vec::new();
         // Handle timeouts only when no input is waiting.
         if waiting[0].revents().is_empty() {
-            input.expire(now_ms(), &mut events);
+            input.expire(now(), &mut events);
         } else {
             match rustix::io::read(tty, &mut bytes) {
                 Ok(0) => return Ok(()),
-                Ok(count) => input.read(&bytes[..count], now_ms(), &mut events),
+                Ok(count) => input.read(&bytes[..count], now(), &mut events),
                 Err(Errno::INTR | Errno::AGAIN) => {}
                 Err(error) => return Err(error.into()),
             }

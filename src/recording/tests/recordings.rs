@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use proptest::prelude::*;
 
@@ -187,12 +188,12 @@ fn stepping_a_replay_jumps_to_next_or_previous_event() {
 fn playback_follows_speed_and_stops_at_end() {
     let mut replay = Replay::from_recording(recorder(1 << 20, 300).recording(), Grammar::default());
     replay.seek(Seek::Play);
-    assert!(replay.play(1_000));
+    assert!(replay.play(Duration::from_secs(1)));
     assert_eq!(replay.view().version, 10);
     replay.seek(Seek::Speed { faster: true });
-    assert!(replay.play(1_000));
+    assert!(replay.play(Duration::from_secs(1)));
     assert_eq!(replay.view().version, 30, "twice as fast");
-    assert!(!replay.play(1_000_000));
+    assert!(!replay.play(Duration::from_secs(1_000)));
     assert_eq!(replay.view().version, 299);
     replay.seek(Seek::Play);
     assert_eq!(replay.view().version, 0, "from the end it begins again");

@@ -33,10 +33,11 @@ use crate::tui::widgets::frame::{draw_popup, inset};
 use crate::tui::widgets::text::{Span, sanitize, span, width};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
 use crate::tui::widgets::{TextView, labeled_lines};
+use crate::util::time::RealTime;
 
-/// How long a new dialog ignores keys, in milliseconds. A key that arrives this soon was meant for
+/// How long a new dialog ignores keys. A key that arrives this soon was meant for
 /// the previous screen.
-const INPUT_GUARD_MS: u64 = 200;
+const INPUT_GUARD: Duration = Duration::from_millis(200);
 
 /// The longest reason or name that can be typed.
 const MAX_INPUT_LEN: usize = 200;
@@ -161,8 +162,7 @@ pub struct ChoiceDialog {
     pub question: Question,
     /// The index of the selected choice.
     pub chosen: usize,
-    /// When the dialog opened, in milliseconds of real time.
-    pub opened_ms: u64,
+    pub opened_at: RealTime,
 }
 
 /// A dialog for a fault that keeps both the leader and the quorum. Enter confirms the fault.
@@ -174,8 +174,7 @@ pub struct Preview {
     pub impact: Impact,
     /// The sanitized forecast for the operation.
     pub expected: String,
-    /// When the dialog opened, in milliseconds of real time.
-    pub opened_ms: u64,
+    pub opened_at: RealTime,
 }
 
 /// A dialog in which the user confirms a dangerous operation by typing a name.
@@ -192,8 +191,7 @@ pub struct Confirm {
     pub drill: Option<DrillRequest>,
     /// The error shown after a wrong name was typed.
     pub error: Option<String>,
-    /// When the dialog opened, in milliseconds of real time.
-    pub opened_ms: u64,
+    pub opened_at: RealTime,
 }
 
 /// Opens the dialog that unlocks changes to the cluster (`arm`). If they are already unlocked,
@@ -234,7 +232,7 @@ pub(crate) fn continue_after_arming(state: &mut State) -> Vec<Effect> {
 }
 
 fn open_choice(state: &mut State, question: Question) {
-    state.mode = InputMode::Dialog(Dialog::Pick(ChoiceDialog { question, chosen: 0, opened_ms: state.clock.now_ms() }));
+    state.mode = InputMode::Dialog(Dialog::Pick(ChoiceDialog { question, chosen: 0, opened_at: state.clock.now() }));
     state.toast = None;
 }
 
@@ -253,7 +251,7 @@ pub(crate) fn preview(state: &mut State, operation: &Operation) -> bool {
     let operation = impact::resolve(&state.view, operation.clone());
     let Some(impact) = impact::estimate(&state.view, &operation).filter(Impact::is_mild) else { return false };
     let expected = sanitize(&insight::describe_expected_effect(&state.view, &operation));
-    let preview = Preview { operation, impact, expected, opened_ms: state.clock.now_ms() };
+    let preview = Preview { operation, impact, expected, opened_at: state.clock.now() };
     state.mode = InputMode::Dialog(Dialog::Preview(Box::new(preview)));
     state.toast = None;
     true
@@ -291,9 +289,9 @@ pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impa
     let typed = Input::default();
     let drill = None;
     let error = None;
-    let opened_ms = state.clock.now_ms();
+    let opened_at = state.clock.now();
     let expected = sanitize(&insight::describe_expected_effect(&state.view, &operation));
-    let confirm = Confirm { operation, impact, expected, typed, drill, error, opened_ms };
+    let confirm = Confirm { operation, impact, expected, typed, drill, error, opened_at };
     state.mode = InputMode::Dialog(Dialog::Confirm(Box::new(confirm)));
     state.toast = None;
 }
@@ -318,9 +316,9 @@ fn injected_fault_count(view: &ClusterView) -> usize {
 /// Returns whether a dialog opened so recently that keys should be ignored.
 pub(crate) fn ignores_input(state: &State) -> bool {
     let opened = match &state.mode {
-        InputMode::Dialog(Dialog::Pick(pick)) => pick.opened_ms,
-        InputMode::Dialog(Dialog::Preview(preview)) => preview.opened_ms,
-        InputMode::Dialog(Dialog::Confirm(confirm)) => confirm.opened_ms,
+        InputMode::Dialog(Dialog::Pick(pick)) => pick.opened_at,
+        InputMode::Dialog(Dialog::Preview(preview)) => preview.opened_at,
+        InputMode::Dialog(Dialog::Confirm(confirm)) => confirm.opened_at,
         // The `Arm` dialog need not ignore early keys. A stray key cannot submit it, because the
         // user must type a reason and press Enter.
         InputMode::Dialog(Dialog::Arm(_))
@@ -334,7 +332,7 @@ pub(crate) fn ignores_input(state: &State) -> bool {
         | InputMode::Groups(_)
         | InputMode::Detail { .. } => return false,
     };
-    state.clock.now_ms() < opened + INPUT_GUARD_MS
+    state.clock.now() < opened + INPUT_GUARD
 }
 
 pub(crate) fn handle_action(state: &mut State, action: DialogAction, key: Key) -> Vec<Effect> {

@@ -1,20 +1,23 @@
 //! Tests of the terminal input parser, with whole and fragmented sequences.
 
+use std::time::Duration;
+
 use crate::tui::event::{Key, KeyCode, UiEvent};
 use crate::tui::input::InputParser;
+use crate::util::time::RealTime;
 
 /// Parses `pieces` arriving `apart_ms` apart, lets all timeouts expire, and returns the key names.
 fn parse_keys(pieces: &[&[u8]], apart_ms: u64) -> Vec<String> {
     let mut input = InputParser::default();
     let mut events = Vec::new();
-    let mut now_ms = 1_000;
+    let mut now = RealTime::from_secs(1);
     for piece in pieces {
-        now_ms += apart_ms;
-        input.read(piece, now_ms, &mut events);
+        now += Duration::from_millis(apart_ms);
+        input.read(piece, now, &mut events);
     }
-    while let Some(due_ms) = input.deadline_ms() {
-        now_ms = due_ms.max(now_ms);
-        input.expire(now_ms, &mut events);
+    while let Some(due) = input.deadline() {
+        now = due.max(now);
+        input.expire(now, &mut events);
     }
     let name = |event: &UiEvent| match event {
         UiEvent::Key(key) => Some(key.to_string()),
@@ -127,9 +130,9 @@ fn unterminated_sequence_times_out() {
     // An unterminated sequence times out even while the user keeps typing.
     let mut input = InputParser::default();
     let mut events = Vec::new();
-    input.read(b"\x1b]52;", 0, &mut events);
+    input.read(b"\x1b]52;", RealTime::ZERO, &mut events);
     for press in 1..40 {
-        input.read(b"q", press * 200, &mut events);
+        input.read(b"q", RealTime::from_millis(press * 200), &mut events);
     }
     assert!(matches!(events.last(), Some(UiEvent::Key(Key { code: KeyCode::Char('q'), .. }))), "{events:?}");
 }

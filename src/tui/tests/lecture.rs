@@ -8,6 +8,7 @@ use crate::tui::keymap::Keymap;
 use crate::tui::panels::prompt::{self, PromptKind};
 use crate::tui::state::InputMode;
 use crate::tui::update::update;
+use crate::util::time::RealTime;
 
 #[test]
 fn popups_leave_every_node_of_the_diagram_visible() {
@@ -167,7 +168,7 @@ fn prompt_for_reads_never_writes() {
 fn each_line_ending_is_one_enter() {
     for ending in ["\r", "\n", "\r\n"] {
         let mut events = Vec::new();
-        InputParser::default().read(format!("sSET a 1{ending}").as_bytes(), 0, &mut events);
+        InputParser::default().read(format!("sSET a 1{ending}").as_bytes(), RealTime::ZERO, &mut events);
         let mut screen = Screen::new(80, 24, views::healthy(5));
         for event in events {
             screen.effects.extend(update(&mut screen.state, event));

@@ -100,7 +100,7 @@ fn sgr_mouse_reports_are_parsed() {
     let mut events = Vec::new();
     input.read(
         b"\x1b[<0;12;7M\x1b[<0;12;7m\x1b[<65;1;1M\x1b[<1;1;1M\x1b[<2;1;1M\x1b[<32;2;1M\x1b[<0;0;1M\x1b[<0;1M",
-        0,
+        RealTime::ZERO,
         &mut events,
     );
     let received: Vec<_> = events.into_iter().map(|event| format!("{event:?}")).collect();

@@ -10,6 +10,8 @@ mod mouse;
 pub mod restart;
 pub mod two_leaders;
 
+use std::time::Duration;
+
 use super::action::{self, Action, BrowseAction, Context, GlobalAction, OverlayAction, Requirement};
 use super::effect::Effect;
 use super::elements::{Detail, Toast, Tone};
@@ -25,14 +27,14 @@ use super::state::{InputMode, State};
 use super::{command, layout, replay};
 use crate::model::{Operation, Pace, SimulationOperation, Supported, Topic};
 use crate::recording::Record;
-use crate::util::time::ClusterTime;
+use crate::util::time::{ClusterTime, RealTime};
 
-/// How long a toast is shown, in milliseconds.
-const TOAST_MS: u64 = 4_000;
+/// How long a toast is shown.
+const TOAST_TIME: Duration = Duration::from_secs(4);
 /// The longest expected interval between two views of a running cluster.
-const MAX_VIEW_INTERVAL_MS: u64 = 1_200;
+const MAX_VIEW_INTERVAL: Duration = Duration::from_millis(1_200);
 /// Keys that arrive this soon after a paste are ignored as leftovers of the paste.
-const PASTE_TAIL_MS: u64 = 50;
+const PASTE_TAIL: Duration = Duration::from_millis(50);
 
 /// Applies an event to the state, and returns the effects to perform.
 pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
@@ -66,8 +68,8 @@ pub fn update(state: &mut State, event: UiEvent) -> Vec<Effect> {
             layout::apply_automatic(state);
             Vec::new()
         }
-        UiEvent::Tick { now_ms } => {
-            on_tick(state, now_ms);
+        UiEvent::Tick { now } => {
+            on_tick(state, now);
             Vec::new()
         }
         UiEvent::View(view) => {
@@ -134,7 +136,7 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
     let key = if key == LINE_FEED && !state.keymap.has_key(key) { Key::plain(KeyCode::Enter) } else { key };
     let context = key_context(&state.mode);
     let typing = matches!(state.mode, InputMode::Prompt(_) | InputMode::Help(_) | InputMode::Groups(_));
-    if !typing && state.clock.pasted_at_ms().is_some_and(|at| state.clock.now_ms() < at + PASTE_TAIL_MS) {
+    if !typing && state.clock.pasted_at().is_some_and(|at| state.clock.now() < at + PASTE_TAIL) {
         return Vec::new();
     }
     // The emergency stop always works, even in a dialog that has just opened.
@@ -289,21 +291,21 @@ fn on_paste(state: &mut State, text: &str) {
     }
 }
 
-fn on_tick(state: &mut State, now_ms: u64) {
+fn on_tick(state: &mut State, now: RealTime) {
     // Redraw once per second to update ages and countdowns. While views keep arriving this is
     // unnecessary, because `on_view` redraws as cluster time advances.
     let has_clock = (state.view.pace == Pace::REAL || state.view.pace.is_slow())
         && !state.view.stopped
-        && now_ms < state.clock.view_at_ms() + MAX_VIEW_INTERVAL_MS;
-    if now_ms / 1000 != state.clock.now_ms() / 1000 && !has_clock {
+        && now < state.clock.view_at() + MAX_VIEW_INTERVAL;
+    if now.as_secs() != state.clock.now().as_secs() && !has_clock {
         state.display.invalidate();
     }
     if state.shows_flights() && state.replay.is_none() {
         state.display.invalidate_if(state.is_moving());
-        state.panels.diagram.advance(now_ms.saturating_sub(state.clock.now_ms()));
+        state.panels.diagram.advance(now.since(state.clock.now()));
     }
-    state.clock.advance_to(now_ms);
-    if state.toast.as_ref().is_some_and(|toast| toast.until_ms <= now_ms) {
+    state.clock.advance_to(now);
+    if state.toast.as_ref().is_some_and(|toast| toast.until <= now) {
         state.toast = None;
         state.display.invalidate();
     }
@@ -311,7 +313,7 @@ fn on_tick(state: &mut State, now_ms: u64) {
 
 /// Shows a short message.
 pub(crate) fn toast(state: &mut State, tone: Tone, text: String) {
-    state.toast = Some(Toast { text, tone, until_ms: state.clock.now_ms() + TOAST_MS });
+    state.toast = Some(Toast { text, tone, until: state.clock.now() + TOAST_TIME });
     state.display.invalidate();
 }
 

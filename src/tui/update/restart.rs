@@ -1,5 +1,7 @@
 //! The crash and restart keys: what they request, and what is offered if the console cannot start a node.
 
+use std::time::Duration;
+
 use super::{request, warn};
 use crate::model::address::is_loopback;
 use crate::model::{Hosting, NodeView, Operation, RunState, Target, impact};
@@ -10,8 +12,8 @@ use crate::tui::elements::{Toast, Tone};
 use crate::tui::state::State;
 use crate::tui::widgets::text::sanitize;
 
-/// How long the command is shown, in milliseconds.
-const OFFER_MS: u64 = 20_000;
+/// How long the command is shown.
+const OFFER_TIME: Duration = Duration::from_secs(20);
 
 const fn is_down(node: &NodeView) -> bool {
     matches!(
@@ -75,7 +77,7 @@ pub(super) fn offer_command(state: &mut State) -> Vec<Effect> {
     let Some(offer) = offer_for(state, node) else {
         return warn(state, &format!("start {node} on its own machine, with the command that started it"));
     };
-    state.toast = Some(Toast { text: offer.text, tone: Tone::Info, until_ms: state.clock.now_ms() + OFFER_MS });
+    state.toast = Some(Toast { text: offer.text, tone: Tone::Info, until: state.clock.now() + OFFER_TIME });
     Vec::new()
 }
 

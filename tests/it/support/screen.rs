@@ -10,6 +10,7 @@ use raft_tui::tui::state::State;
 use raft_tui::tui::theme::{Depth, Theme};
 use raft_tui::tui::update::update;
 use raft_tui::tui::view;
+use raft_tui::util::time::RealTime;
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::{Color, Style};
@@ -69,7 +70,7 @@ impl Screen {
     }
 
     pub fn tick(&mut self, now_ms: u64) {
-        self.event(UiEvent::Tick { now_ms });
+        self.event(UiEvent::Tick { now: RealTime::from_millis(now_ms) });
     }
 
     /// Presses keys: characters, and names such as `<enter>`.

@@ -7,6 +7,8 @@ mod heat;
 pub mod link;
 pub mod placement;
 
+use std::time::Duration;
+
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::{Modifier, Style};
@@ -59,9 +61,9 @@ impl DiagramPanel {
         }
     }
 
-    /// Advances the animation by `elapsed_ms` of real time.
-    pub(crate) fn advance(&mut self, elapsed_ms: u64) {
-        self.flights.advance(elapsed_ms);
+    /// Advances the animation by `elapsed` of real time.
+    pub(crate) fn advance(&mut self, elapsed: Duration) {
+        self.flights.advance(elapsed);
     }
 }
 
