@@ -94,7 +94,7 @@ pub(super) fn clock_offset_us(evidence: &Evidence<'_>, node: NodeId) -> Option<i
 const FULL_PERCENT: u64 = 80;
 
 /// A database is nearly full if it will reach its quota within this time.
-const FULL_WITHIN: Duration = Duration::from_secs(3_600);
+const FULL_WITHIN: Duration = Duration::from_hours(1);
 
 /// Fragmentation is ignored while a database is smaller than this percentage of its quota.
 const FRAGMENTED_FROM_PERCENT: u64 = 25;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::node_view::RecentGrowth;
 use crate::util::time::RealTime;
 
-const WINDOW: Duration = Duration::from_secs(3_600);
+const WINDOW: Duration = Duration::from_hours(1);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Recent database sizes, as (time, bytes), oldest first.

@@ -24,7 +24,7 @@ pub(crate) const STALE_AGE: Duration = Duration::from_secs(2);
 
 /// The shortest observation from which a database's growth is extrapolated. It covers two of the
 /// compactions that Kubernetes runs every five minutes.
-const GROWTH_WINDOW_MIN: Duration = Duration::from_secs(600);
+const GROWTH_WINDOW_MIN: Duration = Duration::from_mins(10);
 
 /// The Raft state that a member reports about itself.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -23,7 +23,7 @@ use crate::model::{
 use crate::raft::{Index, NodeId};
 
 /// How long [`Session::arm`] unlocks changes to a cluster.
-const ARM_DURATION: Duration = Duration::from_secs(900);
+const ARM_DURATION: Duration = Duration::from_mins(15);
 
 /// How long a new session waits for a node before treating it as unreachable.
 const CONNECT_GRACE: Duration = Duration::from_secs(1);

@@ -377,8 +377,8 @@ mod tests {
         let mut pair = Pair::default();
         pair.run(10, |_| true, |_| true);
         let (one, other) = pair.measure();
-        assert_eq!(one.round_trip, Some(DELAYS_US.0 + DELAYS_US.1).map(ClusterDuration::from_micros));
-        assert_eq!(other.round_trip, Some(DELAYS_US.0 + DELAYS_US.1).map(ClusterDuration::from_micros));
+        assert_eq!(one.round_trip, Some(ClusterDuration::from_micros(DELAYS_US.0 + DELAYS_US.1)));
+        assert_eq!(other.round_trip, Some(ClusterDuration::from_micros(DELAYS_US.0 + DELAYS_US.1)));
         let ours = one.clock.unwrap();
         let theirs = other.clock.unwrap();
         assert!((ours.ahead_us - 5_000_000).unsigned_abs() <= ours.error_us, "{ours:?}");
@@ -446,7 +446,7 @@ mod tests {
         let (one, other) = pair.measure();
         assert!(one.last_received > Some(ClusterTime::from_micros(44 * SECOND)), "{one:?}");
         assert_eq!(one.lost_to, ProbeLoss { lost: 32, total: 32 });
-        assert_eq!(other.last_received, Some(5 * SECOND + DELAYS_US.0).map(ClusterTime::from_micros));
+        assert_eq!(other.last_received, Some(ClusterTime::from_micros(5 * SECOND + DELAYS_US.0)));
         assert_eq!(other.lost_from, ProbeLoss { lost: 32, total: 32 });
         // Restart the peer. It acknowledges no probes, so the first node counts all of its probes
         // as lost.

@@ -27,7 +27,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 const FRAME_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a scene's finished step stays on screen, so that the viewer can read it.
 const READING_TIME: Duration = Duration::from_secs(3);
-const STEP_TIMEOUT: Duration = Duration::from_secs(180);
+const STEP_TIMEOUT: Duration = Duration::from_mins(3);
 
 /// The SVG elements of one screen: backgrounds and texts.
 pub(super) type Frame = [Vec<String>; 2];

@@ -342,7 +342,6 @@ impl Default for DisplayState {
 
 /// Real time in milliseconds since the console started, as delivered by tick events.
 #[derive(Clone, Debug, Default)]
-#[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
 pub struct UiClock {
     now: RealTime,
     /// When the latest cluster view arrived.

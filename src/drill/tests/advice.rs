@@ -32,7 +32,7 @@ fn outage(report: &mut DrillReport, phases_ms: [u64; 3], terms: u64) {
 /// For each advice rule, a change that triggers only that rule.
 const CASES: &[Case] = &[
     ("slow-disk", |view, _| {
-        views::change(&mut view.nodes[1], |native| native.metrics.sync.p50 = Some(Duration::from_millis(60)))
+        views::change(&mut view.nodes[1], |native| native.metrics.sync.p50 = Some(Duration::from_millis(60)));
     }),
     ("full-disk", |view, _| {
         view.nodes[1].environment.disk = Some(DiskSpace { free_bytes: 3 << 30, total_bytes: 100 << 30 });

@@ -175,11 +175,11 @@ impl Evidence<'_> {
         // The session records no outage until it has seen a leader, so the current stall may be
         // missing from `interruptions`.
         if let (Verdict::Stalled { lasted }, false) = (verdict(view), view.stopped) {
-            let lasted = lasted.unwrap_or(view.now.since_start());
+            let lasted = lasted.unwrap_or_else(|| view.now.since_start());
             return interrupted(OutagePhases { duration: lasted, detect: None, elect: None, commit: None }, view);
         }
         let earlier = self.leaderships().windows(2).rev().find_map(|pair| self.outage_between(pair[0], pair[1]));
-        earlier.unwrap_or(Reason::NeverInterrupted {
+        earlier.unwrap_or_else(|| Reason::NeverInterrupted {
             lasted: view.now.since_start(),
             has_journals: !view.history.journals.known.is_empty(),
         })

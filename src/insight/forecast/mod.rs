@@ -353,7 +353,6 @@ fn commit_time(view: &ClusterView, leader: Option<&NodeView>) -> ClusterDuration
 }
 
 /// Estimated election and write timings, in cluster time.
-#[expect(clippy::struct_field_names, reason = "names say their units")]
 struct Timers {
     shortest: ClusterDuration,
     /// The longest randomized election timeout of any node. Failed elections increase it.

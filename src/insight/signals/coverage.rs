@@ -18,7 +18,7 @@ use crate::util::time::UnixTime;
 use crate::util::units::age;
 
 /// A start or an election is mentioned for this long.
-const NOTEWORTHY_FOR: Duration = Duration::from_secs(600);
+const NOTEWORTHY_FOR: Duration = Duration::from_mins(10);
 /// Members that start within this time of each other have started together.
 const STARTED_TOGETHER: Duration = Duration::from_secs(10);
 /// A cluster with fewer entries has just been founded, so its leader is new for a good reason.

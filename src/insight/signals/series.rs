@@ -14,14 +14,14 @@ const RECENT: Duration = Duration::from_secs(10);
 /// A member's last report still describes it for this long. Servers report every ten seconds.
 const FRESH: Duration = Duration::from_secs(15);
 /// Events are counted over this time. A reading that covers more cannot date them.
-pub(super) const WINDOW: Duration = Duration::from_secs(600);
+pub(super) const WINDOW: Duration = Duration::from_mins(10);
 /// Growth is measured over this time.
-pub(super) const GROWTH_WINDOW: Duration = Duration::from_secs(3_600);
+pub(super) const GROWTH_WINDOW: Duration = Duration::from_hours(1);
 
 /// Repeated events are over once none has happened for this many times their usual gap.
 const QUIET_GAPS: f64 = 3.0;
-pub(super) const QUIET_MIN: Duration = Duration::from_secs(60);
-const QUIET_MAX: Duration = Duration::from_secs(300);
+pub(super) const QUIET_MIN: Duration = Duration::from_mins(1);
+const QUIET_MAX: Duration = Duration::from_mins(5);
 
 /// Events that are less far apart share a sample.
 const MERGE_WITHIN: Duration = Duration::from_secs(5);

@@ -183,7 +183,7 @@ fn election_cases() -> Vec<Case> {
     let stepping = |why: StepDownReason| {
         let led = |term| LedTerm { term: Term(term), ended: Some(why) };
         let view = node(leaderless(ClusterTime::from_millis(900)), 1, |report| {
-            report.metrics.recent.led = vec![led(5), led(7)]
+            report.metrics.recent.led = vec![led(5), led(7)];
         });
         node(view, 2, |report| report.metrics.recent.led = vec![led(6)])
     };

@@ -66,10 +66,10 @@ fn link_is_not_broken_if_fault_or_restart_explains_silence() {
             view.nodes[0].reported_at = ClusterTime::from_millis(500);
         }),
         ("the fault ended a moment ago", |view| {
-            view.nodes[1].environment.links[0].due_since = ClusterTime::from_secs(99)
+            view.nodes[1].environment.links[0].due_since = ClusterTime::from_secs(99);
         }),
         ("the sender has just started", |view| {
-            view.nodes[0].environment.links[0].due_since = ClusterTime::from_secs(98)
+            view.nodes[0].environment.links[0].due_since = ClusterTime::from_secs(98);
         }),
         ("the sender is down", |view| {
             view.nodes[0].run_state = crate::model::RunState::Crashed { at: RealTime::from_micros(1) };

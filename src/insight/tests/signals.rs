@@ -44,7 +44,7 @@ static TABLE: SignalTable = SignalTable {
 };
 
 const BEGAN: UnixTime = UnixTime::from_secs(1_800_000_000);
-const DAY: Duration = Duration::from_secs(86_400);
+const DAY: Duration = Duration::from_hours(24);
 
 /// Three members, of which the third leads. They have run for a day.
 struct Cluster {

@@ -75,7 +75,7 @@ fn leader_unreachable_only_from_console_counts_as_up() {
     view.nodes[2].run_state =
         RunState::Unreachable { since: RealTime::ZERO, reason: String::from("connection refused") };
     view.nodes[2].connection.as_mut().expect("the node should have connection details").age =
-        Some(Duration::from_secs(60));
+        Some(Duration::from_mins(1));
     assert!(matches!(verdict(&view), Verdict::Ok { per_second: None, .. }), "{:?}", verdict(&view));
     assert_eq!(count_up(&view), Some(5));
 }

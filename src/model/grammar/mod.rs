@@ -33,7 +33,7 @@ use crate::util::units::exact_duration;
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long `arm` unlocks changes if no duration is given.
-pub(crate) const DEFAULT_ARM_DURATION: Duration = Duration::from_secs(900);
+pub(crate) const DEFAULT_ARM_DURATION: Duration = Duration::from_mins(15);
 
 /// A syntax error in an operation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

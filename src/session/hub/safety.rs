@@ -173,7 +173,7 @@ fn report_gap(view: &ClusterView, node: &NodeView) -> Option<Duration> {
     {
         return None;
     }
-    reach.age.map_or(Some(view.real_now.since_start()), |age| (age >= STALE_AGE).then_some(age))
+    reach.age.map_or_else(|| Some(view.real_now.since_start()), |age| (age >= STALE_AGE).then_some(age))
 }
 
 impl Hub {

@@ -205,7 +205,7 @@ fn refused_key_opens_the_arming_form_at_its_level_and_then_continues() {
         screen.keys(keys).keys("<enter>");
         assert!(screen.shows(&["enter a reason"]) && screen.take_requests().is_empty(), "{}", screen.text());
         screen.keys("practice<enter>");
-        let arm = Operation::Arm { access, duration: Duration::from_secs(900), reason: "practice".into() };
+        let arm = Operation::Arm { access, duration: Duration::from_mins(15), reason: "practice".into() };
         assert_eq!(screen.take_requests(), [arm]);
         screen.view(view);
         assert!(matches!(screen.state.mode, InputMode::Browse), "the nodes have not accepted it yet");
@@ -382,7 +382,7 @@ fn crashing_leader_requires_typing_its_name() {
     assert_eq!(screen.take_requests(), [], "the key that opened it does not confirm");
     assert!(screen.shows(&["type n3 to confirm, or press Esc"]), "{}", screen.text());
     screen.keys("<ctrl-u>n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_secs(60) }]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_mins(1) }]);
 }
 
 #[test]
@@ -410,7 +410,7 @@ fn confirmation_dialog_ignores_keys_for_200_ms_after_opening() {
     assert_eq!(confirm.typed.value(), "");
     screen.tick(5_200);
     screen.keys("n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_secs(60) }]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_mins(1) }]);
 }
 
 #[test]
@@ -547,7 +547,7 @@ fn confirmation_is_cancelled_if_impact_changes() {
     view.nodes.reverse();
     screen.view(view);
     screen.keys("n3<enter>");
-    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_secs(60) }]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(3), duration: Duration::from_mins(1) }]);
 
     let mut screen = armed("3c");
     let mut view = views::drill();
@@ -699,7 +699,7 @@ fn arm_dialog_redirects_text_typed_in_access_field_to_reason_field() {
     let reason = String::from("add a key");
     assert_eq!(
         screen.take_requests(),
-        [Operation::Arm { access: Access::Operator, duration: Duration::from_secs(900), reason }]
+        [Operation::Arm { access: Access::Operator, duration: Duration::from_mins(15), reason }]
     );
     screen.keys("Ahealth<enter>");
     assert!(

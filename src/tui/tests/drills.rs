@@ -139,7 +139,7 @@ fn attached_drill_requires_arming_and_confirmation() {
     watching.keys(keys);
     assert!(watching.effects.is_empty() && watching.shows(&[":arm drill 15m REASON"]), "{}", watching.text());
     let armed =
-        SessionMode::Armed { access: Access::Chaos, remaining: Duration::from_secs(60), reason: "practice".into() };
+        SessionMode::Armed { access: Access::Chaos, remaining: Duration::from_mins(1), reason: "practice".into() };
     let mut screen = Screen::new(120, 40, view(armed));
     screen.tick(1_000);
     screen.keys(keys);

@@ -29,7 +29,7 @@ fn fault_key_shows_preview_until_enter() {
     for (keys, operation, words) in [
         (
             "1c",
-            Operation::CrashFor { target: n(1), duration: Duration::from_secs(60) },
+            Operation::CrashFor { target: n(1), duration: Duration::from_mins(1) },
             ["crash n1", "1 of 5 nodes", "restarted (r)"],
         ),
         ("2i", Operation::Isolate(n(2)), ["isolate n2", "n2: 8 links", "until it is healed (H)"]),
@@ -64,7 +64,7 @@ fn fault_key_shows_preview_until_enter() {
     assert!(screen.effects.is_empty() && matches!(screen.state.mode, InputMode::Dialog(_)), "too soon");
     screen.tick(5_200);
     screen.keys("<enter>");
-    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(1), duration: Duration::from_secs(60) }]);
+    assert_eq!(screen.take_requests(), [Operation::CrashFor { target: n(1), duration: Duration::from_mins(1) }]);
 }
 
 #[test]
