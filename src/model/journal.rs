@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::event::ClusterEventKind;
-use super::native_report::{HALT_INJECTED, RunState};
+use super::native_report::{HaltCause, RunState};
 use crate::raft::{EventKind, NodeId};
 
 /// The note that ends a run which was asked to stop. Released nodes write this text.
@@ -37,6 +37,11 @@ pub struct JournalPart {
     pub missing: u64,
 }
 
+/// Whether an event is the note with which `id` ends a run that was asked to stop.
+pub(crate) fn is_shutdown(kind: &ClusterEventKind, id: NodeId) -> bool {
+    matches!(kind, ClusterEventKind::Note { node, note } if *node == id && note == SHUTDOWN_NOTE)
+}
+
 /// Returns the times of the restarts of `id` that followed neither a requested stop nor an injected
 /// fault. `events` are those of a journal, oldest first, each with its time.
 pub(crate) fn unplanned_restarts<'a, T>(id: NodeId, events: impl Iterator<Item = (&'a ClusterEventKind, T)>) -> Vec<T> {
@@ -44,13 +49,13 @@ pub(crate) fn unplanned_restarts<'a, T>(id: NodeId, events: impl Iterator<Item =
     let mut is_planned = false;
     for (kind, time) in events {
         match kind {
-            ClusterEventKind::Note { node, note } if *node == id => is_planned |= note == SHUTDOWN_NOTE,
+            _ if is_shutdown(kind, id) => is_planned = true,
             // A node can record its own crash only if it was asked to crash.
             ClusterEventKind::RunState { node, run_state: RunState::Crashed { .. } } if *node == id => {
                 is_planned = true;
             }
-            ClusterEventKind::RunState { node, run_state: RunState::Halted { reason } } if *node == id => {
-                is_planned = reason.contains(HALT_INJECTED);
+            ClusterEventKind::RunState { node, run_state: halted @ RunState::Halted { .. } } if *node == id => {
+                is_planned = halted.has_halted_for(HaltCause::InjectedFault);
             }
             ClusterEventKind::Node { node, event }
                 if *node == id

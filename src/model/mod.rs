@@ -77,6 +77,7 @@ pub use limits::{Bounds, Limits};
 pub use log_entry::{EntryContent, LogEntry};
 pub(crate) use member_plan::MemberPlan;
 pub use metrics::{ClockOffset, Dropped, Latency, LinkMeasurements, LogFacts, Metrics, ProbeCounts, ProbeLoss};
+pub(crate) use native_report::HaltCause;
 pub use native_report::{Delays, DiskSpace, NativeReport, NodeEnvironment, PeerTraffic, RunState, Traffic};
 pub(crate) use node_view::STALE_AGE;
 pub use node_view::{

@@ -9,11 +9,22 @@ use crate::raft::status::Status;
 use crate::raft::{NodeId, Ticks};
 use crate::util::time::RealTime;
 
-/// Part of the reason of a node that has halted on a full disk. Released nodes send this text.
-pub(crate) const HALT_DISK_FULL: &str = "the disk is full";
+/// What can be known about the cause of a halt. A disk that a fault has filled is both.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum HaltCause {
+    InjectedFault,
+    DiskFull,
+}
 
-/// Part of the reason of a node that an injected disk fault has halted. Released nodes send this text.
-pub(crate) const HALT_INJECTED: &str = "injected fault: ";
+impl HaltCause {
+    /// Returns the phrase in a node's reason. Released nodes send these, so they must never change.
+    pub(crate) const fn phrase(self) -> &'static str {
+        match self {
+            Self::InjectedFault => "injected fault: ",
+            Self::DiskFull => "the disk is full",
+        }
+    }
+}
 
 /// The lifecycle state of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +66,12 @@ pub enum RunState {
 impl RunState {
     /// The reason of `Unreachable` where a trace or a log says nothing about a node.
     pub(crate) const NOT_RECORDED: &str = "nothing was recorded for this time";
+
+    /// Whether the node has halted for this cause. The protocol and the journal have only the text
+    /// of the reason, and nothing else reads it.
+    pub(crate) fn has_halted_for(&self, cause: HaltCause) -> bool {
+        matches!(self, Self::Halted { reason } if reason.contains(cause.phrase()))
+    }
 
     /// Returns the name used in text and JSON output.
     pub(crate) const fn name(&self) -> &'static str {

@@ -89,6 +89,7 @@ mod tests {
     use std::io::ErrorKind;
 
     use super::*;
+    use crate::model::{HaltCause, RunState};
 
     /// A full disk can show up as three errors: `StorageFull`, `QuotaExceeded`, or `NoSpace` from
     /// the store's own free-space check.
@@ -103,5 +104,28 @@ mod tests {
         assert_eq!(HaltReason::from_storage_error(&checked), HaltReason::NoSpace);
         let expected = "the disk is full: 100.0 MiB are free for n1, but a node needs 256.0 MiB; free some space";
         assert_eq!(checked.to_string(), expected);
+    }
+
+    #[test]
+    fn console_can_tell_the_cause_of_a_halt_from_its_text() {
+        let causes = [HaltCause::InjectedFault, HaltCause::DiskFull];
+        assert_eq!(
+            causes.map(HaltCause::phrase),
+            ["injected fault: ", "the disk is full"],
+            "released nodes send these"
+        );
+        let no_space =
+            StorageError::Io { doing: "the disk is full at", path: "n1".into(), source: ErrorKind::StorageFull.into() };
+        let denied =
+            StorageError::Io { doing: "cannot write", path: "n1".into(), source: ErrorKind::PermissionDenied.into() };
+        for (error, expected) in [
+            (StorageError::Injected("a write failed".to_owned()), [true, false]),
+            (StorageError::Injected("the disk is full".to_owned()), [true, true]),
+            (no_space, [false, true]),
+            (denied, [false, false]),
+        ] {
+            let state = RunState::Halted { reason: error.to_string() };
+            assert_eq!(causes.map(|cause| state.has_halted_for(cause)), expected, "{error}");
+        }
     }
 }

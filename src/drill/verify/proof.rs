@@ -12,7 +12,7 @@ use crate::drill::PACE;
 use crate::drill::report::measured::per_second;
 use crate::drill::spec::fault::StepFault;
 use crate::insight::{self, Presence};
-use crate::model::native_report::HALT_DISK_FULL;
+use crate::model::HaltCause;
 use crate::model::{
     ClockRate, ClusterView, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState, Target,
 };
@@ -20,10 +20,6 @@ use crate::raft::{Epoch, NodeId};
 use crate::transport::faults::Rules;
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime, whole_micros};
 use crate::util::units::{counted, duration, size};
-
-// A node reports its halt reason only as text, so drills search that text for these phrases. Keep
-// the phrases stable, because the node and the drill may run different raft-tui releases.
-const HALT_DISK_FAILED: &str = "injected fault";
 
 /// A node reports the storage problems that it finds at startup only as text. This word in that
 /// text indicates corruption.
@@ -36,8 +32,8 @@ pub(crate) enum FaultClaim {
     Cut(Vec<(NodeId, NodeId)>),
     /// These nodes are down.
     Down(Vec<NodeId>),
-    /// These nodes halt, with a reason that contains the given phrase.
-    Halted(Vec<NodeId>, &'static str),
+    /// These nodes halt for the given cause.
+    Halted(Vec<NodeId>, HaltCause),
     /// These nodes are paused.
     Paused(Vec<NodeId>),
     /// Disk writes on these nodes are delayed by the given time.
@@ -159,8 +155,8 @@ pub(crate) struct Reading {
     is_leaderless: bool,
     /// The leader that the node names.
     leader: Option<NodeId>,
-    /// The reason that the node halted.
-    halted: Option<String>,
+    /// The state of a node that has halted.
+    halted: Option<RunState>,
     /// The problems that the node's storage found at startup.
     notes: Vec<String>,
     /// The time on the node's own clock.
@@ -232,7 +228,7 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
                 node.run_state,
                 RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Unreachable { .. }
             ),
-            halted: if let RunState::Halted { reason } = &node.run_state { Some(reason.clone()) } else { None },
+            halted: matches!(node.run_state, RunState::Halted { .. }).then(|| node.run_state.clone()),
             notes: node.native.as_ref().map(|native| native.notes.clone()).unwrap_or_default(),
             clock,
             commit: node.commit.map_or(0, |index| index.0),
@@ -279,8 +275,8 @@ impl FaultClaim {
         let all = LinkRule::Cut { kind: None };
         match operation {
             Operation::Crash(target) => nodes(target).map(Self::Down),
-            Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FAILED)),
-            Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, HALT_DISK_FULL)),
+            Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, HaltCause::InjectedFault)),
+            Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, HaltCause::DiskFull)),
             Operation::Pause(target) => nodes(target).map(Self::Paused),
             Operation::SlowDisk { node, delay } if !delay.is_zero() => {
                 nodes(node).map(|nodes| Self::SlowDisk(nodes, *delay))
@@ -372,8 +368,11 @@ impl FaultClaim {
             Self::Cut(links) if !measured.has_counters() => verify_leader_loss(links, measured),
             Self::Cut(links) => verify_cut(links, measured),
             Self::Down(nodes) => verify_down(nodes, measured),
-            Self::Halted(nodes, reason) => match nodes.iter().find(|node| !halted_with(**node, reason, measured)) {
-                Some(node) => (false, format!("{node} did not halt with the expected reason: {reason}")),
+            Self::Halted(nodes, cause) => match nodes.iter().find(|node| !has_halted_for(**node, *cause, measured)) {
+                Some(node) => (
+                    false,
+                    format!("{node} did not halt with the expected reason: {}", cause.phrase().trim_end_matches(": ")),
+                ),
                 None => verify_down(nodes, measured),
             },
             Self::Paused(nodes) => verify_paused(nodes, measured),
@@ -511,10 +510,9 @@ fn verify_down(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
     (true, evidence.join("; "))
 }
 
-/// Returns whether `node` halted with a reason that contains `phrase`.
-fn halted_with(node: NodeId, phrase: &str, measured: &Measurements) -> bool {
-    let reason = measured.late.get(&node).and_then(|reading| reading.halted.as_ref());
-    reason.is_some_and(|reason| reason.contains(phrase))
+fn has_halted_for(node: NodeId, cause: HaltCause, measured: &Measurements) -> bool {
+    let halted = measured.late.get(&node).and_then(|reading| reading.halted.as_ref());
+    halted.is_some_and(|state| state.has_halted_for(cause))
 }
 
 fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
@@ -880,7 +878,6 @@ mod tests {
 
     #[test]
     fn disk_fault_verification_expects_messages_that_released_nodes_print() {
-        assert_eq!([HALT_DISK_FAILED, HALT_DISK_FULL], ["injected fault", "the disk is full"]);
         assert_eq!(NOTE_DAMAGED, "damaged");
     }
 }

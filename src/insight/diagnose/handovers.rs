@@ -3,8 +3,7 @@
 use super::reason::{Handover, HandoverKind};
 use crate::insight::evidence::Evidence;
 use crate::insight::outages::is_transfer;
-use crate::model::ClusterEventKind;
-use crate::model::journal::SHUTDOWN_NOTE;
+use crate::model::journal::is_shutdown;
 use crate::raft::event::StepDownReason;
 use crate::raft::{EventKind, NodeId, Term};
 use crate::util::time::ClusterDuration;
@@ -55,11 +54,7 @@ impl Evidence<'_> {
 
     /// Returns how long ago each requested shutdown of a node was, oldest first.
     fn shutdowns_ago(&self, id: NodeId) -> impl Iterator<Item = ClusterDuration> {
-        self.view.history.journals.events.iter().filter_map(move |earlier| match &earlier.event.kind {
-            ClusterEventKind::Note { node, note } if *node == id && note == SHUTDOWN_NOTE => {
-                Some(earlier.ago(self.view.now))
-            }
-            _ => None,
-        })
+        let events = self.view.history.journals.events.iter();
+        events.filter(move |earlier| is_shutdown(&earlier.event.kind, id)).map(|earlier| earlier.ago(self.view.now))
     }
 }

@@ -8,10 +8,10 @@ use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::{Kind, Resource};
 use crate::insight::text::reason::describe_problems;
+use crate::model::HaltCause;
 use crate::model::hindrance::Hindrance;
-use crate::model::native_report::HALT_DISK_FULL;
 use crate::model::timing::{SECOND_LOOK, SUSPECT_POLL};
-use crate::model::{Cause, ConnectFailure, FaultKind, Figure, Hosting, RunState};
+use crate::model::{Cause, ConnectFailure, FaultKind, Figure, Hosting};
 use crate::raft::NodeId;
 use crate::util::time::ClusterDuration;
 
@@ -132,10 +132,9 @@ impl Evidence<'_> {
             NodeProblem::Unreachable { failure: ConnectFailure::Refused | ConnectFailure::NoAnswer, .. } => {
                 Some(Resource::Process)
             }
-            NodeProblem::Halted => match &self.view.node(node)?.run_state {
-                RunState::Halted { reason } if reason.contains(HALT_DISK_FULL) => Some(Resource::Space),
-                _ => None,
-            },
+            NodeProblem::Halted => {
+                self.view.node(node)?.run_state.has_halted_for(HaltCause::DiskFull).then_some(Resource::Space)
+            }
             _ => kind_of(problem).row().resource,
         }
     }

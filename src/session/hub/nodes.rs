@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use super::endpoints;
 use super::lockout::{self, Stranger};
 use super::other_clusters::{self, Witnesses};
+use crate::model::HaltCause;
 use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel, WAITING_EPOCH};
-use crate::model::native_report::HALT_INJECTED;
 use crate::model::signal::Reading;
 use crate::model::{
     Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, FaultKind, Lockout, MemberLabel,
@@ -62,8 +62,7 @@ impl Node {
     pub(super) fn has_just_halted(&self, now: Instant) -> bool {
         let since = if let ConnectionState::Lost { since, .. } = self.snapshot.connection { since } else { now };
         let run_state = self.snapshot.state.as_ref().map(|state| &state.run_state);
-        now < since + RECONNECT_GRACE
-            && matches!(run_state, Some(RunState::Halted { reason }) if reason.contains(HALT_INJECTED))
+        now < since + RECONNECT_GRACE && run_state.is_some_and(|state| state.has_halted_for(HaltCause::InjectedFault))
     }
 
     /// Returns the state of a node that is entering a timed crash, is in one, or is leaving it.

@@ -33,8 +33,8 @@ use tokio::time::{Instant, timeout};
 
 use super::service::HostedNode;
 use super::{CrashedHost, Host, HostError, MonitoringConfig, preflight};
+use crate::model::HaltCause;
 use crate::model::RunState;
-use crate::model::native_report::HALT_INJECTED;
 use crate::node::ClientOutcome;
 use crate::node::driver::ClientRequest;
 use crate::server::control::live_tokens::LiveTokens;
@@ -230,9 +230,9 @@ impl Server {
 
     /// Fails with a reason if the node needs a restart.
     fn check_liveness(&self) -> Result<(), String> {
-        match self.node.run_state() {
+        match &self.node.run_state() {
             // After an injected fault, the node either waits for its restart or exits.
-            RunState::Halted { reason } if !reason.contains(HALT_INJECTED) => {
+            state @ RunState::Halted { reason } if !state.has_halted_for(HaltCause::InjectedFault) => {
                 return Err(format!("the node halted: {reason}"));
             }
             RunState::Running => {}
