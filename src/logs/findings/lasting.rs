@@ -23,6 +23,37 @@ const QUOTES_MAX: usize = 3;
 const NO_ADVICE: &str = "start with what {node} logged; there is no advice for it here. `raft-tui why` shows whether the \
     cluster works now";
 
+/// Who has logged what. Messages with the same subject share a finding.
+#[derive(PartialEq)]
+struct Subject<'a> {
+    writers: BTreeSet<&'a str>,
+    content: Content,
+    repeats: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Content {
+    Relayed,
+    Error { is_usual: bool },
+    Warning,
+    Failure,
+    Printed,
+    Other,
+}
+
+impl Content {
+    fn of(group: &Group) -> Self {
+        match group.level {
+            _ if group.meaning == Meaning::Relayed => Self::Relayed,
+            Level::Fatal | Level::Error => Self::Error { is_usual: accompanies_restarts(&group.quote) },
+            Level::Warning => Self::Warning,
+            _ if group.topic == Topic::Problem => Self::Failure,
+            _ if group.is_printed => Self::Printed,
+            _ => Self::Other,
+        }
+    }
+}
+
 impl Sources<'_> {
     /// Returns the lines with which a message still repeats when its member's log ends.
     pub(super) fn repetition(&self, group: &Group) -> Option<Burst> {
@@ -61,46 +92,42 @@ impl Sources<'_> {
         for all in alike.values() {
             let Some((group, series)) = all.iter().max_by_key(|(_, series)| series.count) else { continue };
             let writers = all.iter().map(|(group, _)| self.cluster.writer(group)).collect();
-            messages.push((series.first.us, group.place.line, self.of_message(group, *series, &writers)));
+            let subject = Subject { writers, content: Content::of(group), repeats: self.repetition(group).is_some() };
+            let finding = self.of_message(group, *series, &subject);
+            messages.push((series.first.us, group.place.line, subject, finding));
         }
-        messages.sort_by_key(|(began, line, _)| (*began, *line));
+        messages.sort_by_key(|(began, line, ..)| (*began, *line));
 
         // One fault often causes several messages.
-        let mut findings: Vec<Finding> = Vec::new();
-        for (began, _, message) in messages {
-            match findings
-                .iter_mut()
-                .rfind(|it| (&it.text, it.weight) == (&message.text, message.weight) && it.began() + RETRY >= began)
-            {
-                Some(known) if known.evidence.len() < QUOTES_MAX => known.evidence.extend(message.evidence),
-                _ => findings.push(message),
+        let mut findings: Vec<(Subject<'_>, Finding)> = Vec::new();
+        for (began, _, subject, message) in messages {
+            match findings.iter_mut().rfind(|(other, it)| *other == subject && it.began() + RETRY >= began) {
+                Some((_, known)) if known.evidence.len() < QUOTES_MAX => known.evidence.extend(message.evidence),
+                _ => findings.push((subject, message)),
             }
         }
-        findings
+        findings.into_iter().map(|(_, finding)| finding).collect()
     }
 
-    fn of_message(&self, group: &Group, series: Burst, writers: &BTreeSet<&str>) -> Finding {
-        let repeats = self.repetition(group).is_some();
-        let verb = match (repeats, writers.len()) {
+    fn of_message(&self, group: &Group, series: Burst, subject: &Subject<'_>) -> Finding {
+        let verb = match (subject.repeats, subject.writers.len()) {
             (false, _) => "logged",
             (true, 1) => "keeps logging",
             (true, _) => "keep logging",
         };
-        let (what, weight) = match group.level {
-            _ if group.meaning == Meaning::Relayed => ("errors from something that it calls or runs", Weight::Remark),
-            Level::Fatal | Level::Error if repeats && !accompanies_restarts(&group.quote) => {
-                ("errors", Weight::Unknown)
-            }
-            Level::Fatal | Level::Error if !repeats => ("an error", Weight::Remark),
-            Level::Fatal | Level::Error => ("errors", Weight::Remark),
-            Level::Warning => ("warnings", Weight::Remark),
-            _ if group.topic == Topic::Problem => ("failures", Weight::Remark),
-            _ if group.is_printed => ("text without a level", Weight::Remark),
-            _ => ("new messages", Weight::Aside),
+        let (what, weight) = match subject.content {
+            Content::Relayed => ("errors from something that it calls or runs", Weight::Remark),
+            Content::Error { .. } if !subject.repeats => ("an error", Weight::Remark),
+            Content::Error { is_usual: false } => ("errors", Weight::Unknown),
+            Content::Error { is_usual: true } => ("errors", Weight::Remark),
+            Content::Warning => ("warnings", Weight::Remark),
+            Content::Failure => ("failures", Weight::Remark),
+            Content::Printed => ("text without a level", Weight::Remark),
+            Content::Other => ("new messages", Weight::Aside),
         };
-        let text = format!("{} {verb} {what}", list(writers));
+        let text = format!("{} {verb} {what}", list(&subject.writers));
         let step = NO_ADVICE.replace("{node}", self.cluster.writer(group));
-        let mut finding = Finding::new(Kind::Unhealthy, weight, text, step, writers);
+        let mut finding = Finding::new(Kind::Unhealthy, weight, text, step, &subject.writers);
         finding.evidence.push(self.cite(group, series.first.us));
         finding.during(vec![series.span()], if weight == Weight::Unknown { Standing::Lasts } else { Standing::Unknown })
     }
