@@ -10,7 +10,6 @@
 use std::time::Duration;
 
 use super::diagnose::reason::NodeProblem;
-use crate::model::Pace;
 use crate::model::TICK;
 use crate::model::timing::{LONGEST_ELECTION, STOPPED_TIMER, Timeouts};
 use crate::model::{
@@ -262,10 +261,10 @@ impl<'a> Evidence<'a> {
         if !is_closed || node.indirect().is_out_of_reach || !self.is_followed(node.id) {
             return false;
         }
-        let lost = Pace::REAL.to_cluster(self.view.real_now.since(since));
+        let lost = self.to_cluster(self.view.real_now.since(since));
         let timeout = self.max_election_timeout;
         let has_heard = |follower: &NodeView| {
-            let age = Pace::REAL.to_cluster(report_age(follower));
+            let age = self.to_cluster(report_age(follower));
             if follower.vitals.polling.is_some() {
                 return lost > timeout + age.min(timeout / 4);
             }

@@ -8,6 +8,7 @@ mod handovers;
 mod hindered_voters;
 mod links;
 mod outages;
+mod paces;
 mod refusals;
 mod signals;
 mod verdict;

@@ -32,7 +32,7 @@ pub(super) fn polled(now: ClusterTime, leader: u64, term: u64) -> ClusterView {
     view
 }
 
-fn with_n3_refusing(mut view: ClusterView, lasted: Duration) -> ClusterView {
+pub(super) fn with_n3_refusing(mut view: ClusterView, lasted: Duration) -> ClusterView {
     let since = view.real_now.saturating_sub(lasted);
     view.nodes[2].run_state = RunState::Unreachable { since, reason: "connection refused".into() };
     view.nodes[2].connection.as_mut().unwrap().failure = Some(ConnectFailure::Refused);

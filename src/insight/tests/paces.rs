@@ -1,0 +1,54 @@
+//! Tests that a cluster gets the same diagnosis however fast its clock runs.
+
+use std::time::Duration;
+
+use super::outages::with_n3_refusing;
+use crate::insight::count_up;
+use crate::model::{ClusterView, Pace, RunState};
+use crate::support::views::attached;
+use crate::util::time::{ClusterDuration, RealTime};
+
+const PACES: [Pace; 4] = [Pace::REAL, Pace::INTERACTIVE, Pace::DEMO, Pace { cluster: 10, real: 1 }];
+
+/// Returns the view of a cluster in which the same has happened at another pace.
+fn at_pace(mut view: ClusterView, pace: Pace) -> ClusterView {
+    let stretch = |real: Duration| pace.to_real(Pace::REAL.to_cluster(real));
+    view.pace = pace;
+    view.real_now = RealTime::after(stretch(view.real_now.since_start()));
+    for node in &mut view.nodes {
+        if let RunState::Unreachable { since, .. } = &mut node.run_state {
+            *since = RealTime::after(stretch(since.since_start()));
+        }
+        if let Some(connection) = &mut node.connection {
+            connection.age = connection.age.map(stretch);
+        }
+        node.vitals.unsynced_for = node.vitals.unsynced_for.map(stretch);
+        node.vitals.sync.p99 = node.vitals.sync.p99.map(stretch);
+        if let Some(report) = &mut node.native {
+            report.metrics.sync.p99 = report.metrics.sync.p99.map(stretch);
+        }
+    }
+    view
+}
+
+/// Returns five nodes that have just reported. n3 leads.
+fn fresh_reports() -> ClusterView {
+    let mut view = attached();
+    for node in &mut view.nodes {
+        node.connection.as_mut().unwrap().age = Some(Duration::ZERO);
+    }
+    view
+}
+
+#[test]
+fn leader_that_closed_its_port_is_up_only_if_a_follower_has_heard_from_it_since() {
+    for (heard_ms, up) in [(50, 4), (10, 5)] {
+        let mut view = with_n3_refusing(fresh_reports(), Duration::from_millis(20));
+        for node in &mut view.nodes {
+            node.vitals.since_leader = Some(ClusterDuration::from_millis(heard_ms));
+        }
+        for pace in PACES {
+            assert_eq!(count_up(&at_pace(view.clone(), pace)), Some(up), "heard {heard_ms} ms ago at {pace}");
+        }
+    }
+}
