@@ -5,7 +5,6 @@
 
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::{Evidence, is_confirmed_by_peers, report_age};
-use crate::model::Pace;
 use crate::model::timing::BLOCKED_LINK;
 use crate::model::{
     ActiveFault, AlarmKind, Cause, ClusterView, Hosting, LinkMeasurements, NodeView, ProbeLoss, RunState,
@@ -140,7 +139,7 @@ impl Evidence<'_> {
     /// node may be from before a crash, so it does not count.
     pub(crate) fn has_peer_contact(&self, node: &NodeView) -> bool {
         let lost_ago = match node.run_state {
-            RunState::Unreachable { since, .. } => Pace::REAL.to_cluster(self.view.real_now.since(since)),
+            RunState::Unreachable { since, .. } => self.to_cluster(self.view.real_now.since(since)),
             _ => ClusterDuration::MAX,
         };
         // etcd still reports a frozen peer as active, so believe a leader that receives nothing from it.

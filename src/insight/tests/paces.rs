@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use super::outages::with_n3_refusing;
 use crate::insight::count_up;
+use crate::insight::evidence::Evidence;
 use crate::model::{ClusterView, Pace, RunState};
+use crate::support::probes::{probe, silence};
 use crate::support::views::attached;
 use crate::util::time::{ClusterDuration, RealTime};
 
@@ -49,6 +51,22 @@ fn leader_that_closed_its_port_is_up_only_if_a_follower_has_heard_from_it_since(
         }
         for pace in PACES {
             assert_eq!(count_up(&at_pace(view.clone(), pace)), Some(up), "heard {heard_ms} ms ago at {pace}");
+        }
+    }
+}
+
+#[test]
+fn probe_counts_as_contact_only_if_it_came_after_the_console_lost_the_node() {
+    for (lost_s, has_contact) in [(1, false), (3, true)] {
+        let mut view = fresh_reports();
+        probe(&mut view);
+        for peer in [1, 2, 4, 5] {
+            silence(&mut view, 3, peer, 2_000_000);
+        }
+        let view = with_n3_refusing(view, Duration::from_secs(lost_s));
+        for pace in PACES {
+            let view = at_pace(view.clone(), pace);
+            assert_eq!(Evidence::of(&view).has_peer_contact(&view.nodes[2]), has_contact, "{lost_s} s at {pace}");
         }
     }
 }
