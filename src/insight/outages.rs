@@ -13,7 +13,6 @@ use super::diagnose::reason::{NodeProblem, Reason};
 use super::evidence::{Evidence, Presence, report_age, unreachable_problem};
 use super::paper_rules;
 use super::verdict::{Verdict, is_electing, verdict};
-use crate::model::Pace;
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, Hosting, Interruption, LoggedOutage, OutagePhases,
 };
@@ -151,7 +150,7 @@ impl OutageTracker {
 
     /// Returns the last working leader, unless the console has lost sight of the cluster since.
     fn recent_leader(&self, evidence: &Evidence<'_>) -> Option<WorkingLeader> {
-        let limit = Pace::REAL.to_cluster(evidence.stale_after) + 2 * evidence.max_election_timeout;
+        let limit = evidence.to_cluster(evidence.stale_after) + 2 * evidence.max_election_timeout;
         self.leader.filter(|leader| evidence.view.now.since(leader.seen) <= limit)
     }
 
@@ -209,7 +208,7 @@ impl OutageTracker {
         }
         if let Some((id, term)) = current {
             let node = view.node(id).filter(|node| node.role.is_some());
-            let age = Pace::REAL.to_cluster(node.map_or(Duration::ZERO, report_age));
+            let age = evidence.to_cluster(node.map_or(Duration::ZERO, report_age));
             let silence = age.max(evidence.since_leader().unwrap_or_default());
             let contact_at = view.now.saturating_sub(silence.min(evidence.max_election_timeout));
             self.leader = Some(WorkingLeader { id, term, seen: view.now, contact_at });

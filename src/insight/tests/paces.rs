@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use super::outages::with_n3_refusing;
-use crate::insight::count_up;
+use super::outages::{polled, with_n3_refusing};
 use crate::insight::evidence::Evidence;
+use crate::insight::{HistoryTracker, count_up};
 use crate::model::{ClusterView, Pace, RunState};
 use crate::support::probes::{probe, silence};
 use crate::support::views::attached;
-use crate::util::time::{ClusterDuration, RealTime};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 const PACES: [Pace; 4] = [Pace::REAL, Pace::INTERACTIVE, Pace::DEMO, Pace { cluster: 10, real: 1 }];
 
@@ -68,5 +68,22 @@ fn probe_counts_as_contact_only_if_it_came_after_the_console_lost_the_node() {
             let view = at_pace(view.clone(), pace);
             assert_eq!(Evidence::of(&view).has_peer_contact(&view.nodes[2]), has_contact, "{lost_s} s at {pace}");
         }
+    }
+}
+
+#[test]
+fn outage_between_two_views_begins_with_the_last_report_of_the_leader() {
+    for pace in PACES {
+        let mut before = polled(ClusterTime::from_secs(10), 3, 7);
+        before.nodes[2].connection.as_mut().unwrap().age = Some(Duration::from_millis(10));
+        // Views are half a second of real time apart at every pace.
+        let later = before.now + ClusterDuration::from_millis(400).max(pace.to_cluster(Duration::from_millis(500)));
+        let mut after = at_pace(with_n3_refusing(polled(later, 1, 8), Duration::ZERO), pace);
+
+        let mut history = HistoryTracker::default();
+        history.record_view(&mut at_pace(before, pace));
+        history.record_view(&mut after);
+        let starts: Vec<_> = after.history.interruptions.iter().map(|outage| outage.began).collect();
+        assert_eq!(starts, [ClusterTime::from_millis(9_990)], "at {pace}");
     }
 }
