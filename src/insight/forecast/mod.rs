@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use super::diagnose::explain;
 use super::evidence::{Evidence, Presence};
-use crate::model::Pace;
 use crate::model::TICK;
 use crate::model::hindrance::Hindrance;
 use crate::model::impact::{self, shortest_election_timeout};
@@ -260,7 +259,7 @@ fn stop_disks(projected: &mut ClusterView, threshold: ClusterDuration) {
     for node in &mut projected.nodes {
         // A write that has waited much longer than usual may never complete.
         let usual = node.vitals.sync.p99.unwrap_or_default();
-        let is_stuck = node.vitals.unsynced_for > Some(Pace::REAL.to_real(threshold).max(2 * usual));
+        let is_stuck = node.vitals.unsynced_for > Some(projected.pace.to_real(threshold).max(2 * usual));
         if (is_stuck || delayed.contains(&node.id)) && node.run_state == RunState::Running {
             node.run_state = RunState::Paused;
         }
@@ -346,7 +345,7 @@ fn commit_time(view: &ClusterView, leader: Option<&NodeView>) -> ClusterDuration
         sync = sync.max(report.metrics.sync.p99.unwrap_or_default());
     }
     let leader_commit = leader.and_then(|leader| leader.native.as_ref()?.metrics.commit_latency.p99);
-    let measured = leader_commit.or(any_commit).unwrap_or_else(|| Pace::REAL.to_cluster(2 * sync));
+    let measured = leader_commit.or(any_commit).unwrap_or_else(|| view.pace.to_cluster(2 * sync));
     let links = view.nodes.iter().flat_map(|node| &node.environment.links);
     let round_trip = links.filter_map(|link| link.round_trip).min().unwrap_or_default();
     measured.max(round_trip).max(COMMIT_TIME_MIN)

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::outages::{polled, with_n3_refusing};
 use crate::insight::evidence::Evidence;
-use crate::insight::{HistoryTracker, count_up};
-use crate::model::{ClusterView, Pace, RunState};
+use crate::insight::{HistoryTracker, count_up, forecast};
+use crate::model::{ClusterView, ExpectedWrites, Pace, RunState, grammar};
 use crate::support::probes::{probe, silence};
-use crate::support::views::attached;
+use crate::support::views::{attached, change, healthy};
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 const PACES: [Pace; 4] = [Pace::REAL, Pace::INTERACTIVE, Pace::DEMO, Pace { cluster: 10, real: 1 }];
@@ -86,4 +86,28 @@ fn outage_between_two_views_begins_with_the_last_report_of_the_leader() {
         let starts: Vec<_> = after.history.interruptions.iter().map(|outage| outage.began).collect();
         assert_eq!(starts, [ClusterTime::from_millis(9_990)], "at {pace}");
     }
+}
+
+#[test]
+fn forecast_weighs_the_disk_against_the_election_timeout() {
+    let writes = |view: &ClusterView, line| forecast(view, &grammar::parse(line).unwrap()).unwrap().writes;
+    for (unsynced_ms, expected) in [(20, ExpectedWrites::Continue), (100, ExpectedWrites::Unsure)] {
+        let mut view = healthy(3);
+        view.nodes[1].vitals.unsynced_for = Some(Duration::from_millis(unsynced_ms));
+        for pace in PACES {
+            assert_eq!(writes(&at_pace(view.clone(), pace), "crash n1"), expected, "{unsynced_ms} ms at {pace}");
+        }
+    }
+
+    // Before the first commit is measured, syncs stand in for it.
+    let mut view = healthy(3);
+    for node in &mut view.nodes {
+        change(node, |report| {
+            report.metrics.commit_latency.p99 = None;
+            report.metrics.sync.p99 = Some(Duration::from_millis(30));
+        });
+    }
+    let [real, others @ ..] = PACES.map(|pace| writes(&at_pace(view.clone(), pace), "crash leader"));
+    assert!(matches!(real, ExpectedWrites::Wait { .. }), "{real:?}");
+    assert_eq!(others, [real; 3]);
 }
