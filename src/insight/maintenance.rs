@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::evidence::{Evidence, is_up_by_peers};
 use super::finding::Finding;
+use crate::model::RecentGrowth;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, ConnectFailure, DatabaseSize, NodeView, RunState, SourceStatus};
-use crate::model::{Pace, RecentGrowth};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::{age, percent, size};
 
@@ -61,7 +61,7 @@ impl WorstFigures {
 /// Returns the time since the leader or this console last heard from `node`, whichever is longer.
 pub(super) fn time_unseen(view: &ClusterView, node: &NodeView) -> Option<Duration> {
     let by_leader = view.leader().and_then(|leader| leader.follower(node.id)?.silence);
-    let by_leader = by_leader.map(|silence| Pace::REAL.to_real(silence));
+    let by_leader = by_leader.map(|silence| view.pace.to_real(silence));
     by_leader.max(node.connection.as_ref().and_then(|connection| connection.age))
 }
 

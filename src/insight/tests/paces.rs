@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::outages::{polled, with_n3_refusing};
 use crate::insight::evidence::Evidence;
-use crate::insight::{HistoryTracker, count_up, forecast};
+use crate::insight::{HistoryTracker, WorstFigures, count_up, forecast};
 use crate::model::{ClusterView, ExpectedWrites, Pace, RunState, grammar};
 use crate::support::probes::{probe, silence};
 use crate::support::views::{attached, change, healthy};
@@ -110,4 +110,14 @@ fn forecast_weighs_the_disk_against_the_election_timeout() {
     let [real, others @ ..] = PACES.map(|pace| writes(&at_pace(view.clone(), pace), "crash leader"));
     assert!(matches!(real, ExpectedWrites::Wait { .. }), "{real:?}");
     assert_eq!(others, [real; 3]);
+}
+
+#[test]
+fn time_since_a_member_was_seen_is_real_time() {
+    let mut view = healthy(3);
+    for follower in view.nodes[2].followers.iter_mut().flatten() {
+        follower.silence = Some(ClusterDuration::from_millis(100));
+    }
+    let seen = PACES.map(|pace| WorstFigures::of(&at_pace(view.clone(), pace)).seen);
+    assert_eq!(seen, [100, 500, 2_500, 10].map(|ms| Some(Duration::from_millis(ms))));
 }
