@@ -7,7 +7,6 @@ use super::explain;
 use super::reason::Reason;
 use crate::insight::evidence::{Evidence, Presence};
 use crate::insight::verdict::{Verdict, verdict};
-use crate::model::Pace;
 use crate::model::lag_trend::LAG_MIN;
 use crate::model::timing::{FINDING_LEADER, LEADERLESS_STALL, SLOW_WRITES};
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
@@ -38,11 +37,11 @@ pub(crate) struct Wait {
 /// count against the wait for a member's peers, because their report comes from the leader.
 pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration) -> Option<Wait> {
     let evidence = Evidence::of(view);
-    let timeouts = |timeouts| Pace::REAL.to_real(evidence.timeouts(timeouts));
+    let timeouts = |timeouts| view.pace.to_real(evidence.timeouts(timeouts));
     if !view.is_polled() {
         return match explain(view).map(|explanation| explanation.reason) {
             Some(Reason::Electing { .. } | Reason::NoLeader { .. } | Reason::LeaderNotReporting { .. }) => {
-                let limit = ELECTION_WAIT_MIN.max(Pace::REAL.to_real(evidence.max_election_timeout));
+                let limit = ELECTION_WAIT_MIN.max(view.pace.to_real(evidence.max_election_timeout));
                 Some(Wait { what: ELECTION, limit })
             }
             _ => None,

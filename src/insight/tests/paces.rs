@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::outages::{polled, with_n3_refusing};
 use crate::insight::evidence::Evidence;
-use crate::insight::{HistoryTracker, WorstFigures, count_up, forecast};
+use crate::insight::{HistoryTracker, WorstFigures, count_up, forecast, wait_to_diagnose};
 use crate::model::{ClusterView, ExpectedWrites, Pace, RunState, grammar};
 use crate::support::probes::{probe, silence};
-use crate::support::views::{attached, change, healthy};
+use crate::support::views::{attached, change, election, healthy};
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 const PACES: [Pace; 4] = [Pace::REAL, Pace::INTERACTIVE, Pace::DEMO, Pace { cluster: 10, real: 1 }];
@@ -120,4 +120,10 @@ fn time_since_a_member_was_seen_is_real_time() {
     }
     let seen = PACES.map(|pace| WorstFigures::of(&at_pace(view.clone(), pace)).seen);
     assert_eq!(seen, [100, 500, 2_500, 10].map(|ms| Some(Duration::from_millis(ms))));
+}
+
+#[test]
+fn wait_for_an_election_lasts_its_longest_timeout_in_real_time() {
+    let limits = PACES.map(|pace| wait_to_diagnose(&at_pace(election(), pace), Duration::ZERO).unwrap().limit);
+    assert_eq!(limits, [1_000, 1_500, 7_500, 1_000].map(Duration::from_millis));
 }
