@@ -113,11 +113,11 @@ fn about_cluster(view: &ClusterView, groups: Option<&SurveyResult>, findings: Ve
 /// States the time of another engine's syncs, which can slow writes although it is below the threshold.
 fn slowest_sync(view: &ClusterView) -> Option<String> {
     let running = view.nodes.iter().filter(|node| node.is_running() && view.is_polled());
-    let (slowest, node) = running.filter_map(|node| Some((sync(node)?, node.id))).max()?;
+    let (slowest, node) = running.filter_map(|node| Some((sync_time(node)?, node.id))).max()?;
     Some(format!("a disk sync takes up to {}, on {node}", duration(slowest)))
 }
 
-fn sync(node: &NodeView) -> Option<Duration> {
+fn sync_time(node: &NodeView) -> Option<Duration> {
     let stored = node.vitals.figures.get(&Figure::DiskWrite).map(|us| Duration::from_micros(*us as u64));
     node.vitals.recent_sync.or(node.vitals.sync.p50).or(stored)
 }

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::evidence::{Evidence, is_up_by_peers};
 use super::finding::Finding;
-use crate::model::RecentGrowth;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, ConnectFailure, DatabaseSize, NodeView, RunState, SourceStatus};
 use crate::raft::{NodeId, format_node_ids};
@@ -120,8 +119,8 @@ pub(crate) fn describe_database(database: &DatabaseSize) -> String {
     );
     let in_use = database.in_use_bytes.map_or_else(String::new, |bytes| format!(", {} in use", size(bytes)));
     let left = match (database.time_to_quota(), database.growth) {
-        (Some(left), Some(RecentGrowth(_, within))) if !left.is_zero() => {
-            format!(", full in {} at the growth rate of the last {}", time_left(left), age(within))
+        (Some(left), Some(growth)) if !left.is_zero() => {
+            format!(", full in {} at the growth rate of the last {}", time_left(left), age(growth.within))
         }
         _ => String::new(),
     };

@@ -28,7 +28,7 @@ impl Growth {
         let (first_at, first) = self.0.front()?;
         let (_, middle) = self.0.iter().rfind(|(at, _)| *at <= first_at.midpoint(now))?;
         let slower = middle.saturating_sub(*first).min(bytes.saturating_sub(*middle));
-        Some(RecentGrowth(slower.saturating_mul(2), now.since(*first_at)))
+        Some(RecentGrowth { bytes: slower.saturating_mul(2), within: now.since(*first_at) })
     }
 }
 

@@ -167,13 +167,17 @@ pub struct DatabaseSize {
 
 /// By how many bytes a database has grown lately, and in what time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RecentGrowth(pub u64, #[serde(with = "micros")] pub Duration);
+pub struct RecentGrowth {
+    pub bytes: u64,
+    #[serde(with = "micros")]
+    pub within: Duration,
+}
 
 impl DatabaseSize {
     /// Returns the time until the database reaches its quota at the recent growth rate.
     /// Returns `None` if it is not growing, was watched too briefly, or has no known quota.
     pub(crate) fn time_to_quota(&self) -> Option<Duration> {
-        let RecentGrowth(grown, within) = self.growth?;
+        let RecentGrowth { bytes: grown, within } = self.growth?;
         if grown == 0 || within < GROWTH_WINDOW_MIN {
             return None;
         }

@@ -21,7 +21,6 @@ pub struct SentMessage {
     pub is_success: Option<bool>,
     /// The index of the last log entry that the message carries or acknowledges, if any.
     pub index: Option<Index>,
-    /// The send time.
     #[serde(rename = "sent_us")]
     pub sent_at: ClusterTime,
     /// The delivery time, or `None` if a fault drops the message.

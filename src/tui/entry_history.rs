@@ -13,8 +13,7 @@ const MAX_ENTRIES: usize = 2_000;
 /// The most uncommitted entries that are remembered.
 const UNCOMMITTED_MAX: usize = 256;
 
-/// Log indexes in ascending order, each with the cluster time at which it was
-/// reached.
+/// Log indexes in ascending order, each with the cluster time at which it was reached.
 type IndexTimes = VecDeque<(Index, ClusterTime)>;
 
 fn record_index(log: &mut IndexTimes, index: Index, at: ClusterTime) {

@@ -164,8 +164,8 @@ impl State {
         matches!(&self.mode, InputMode::Prompt(prompt) if prompt.input.value().chars().any(|c| c >= '\u{1f000}'))
     }
 
-    /// Returns the age of a node's last report, or `None` if the node is in-process
-    /// or has not reported.
+    /// Returns the age of a node's last report, or `None` if the node is in-process or has not
+    /// reported.
     pub(crate) fn age(&self, node: &NodeView) -> Option<Duration> {
         node.connection.as_ref()?.age.map(|age| age + self.since_view())
     }

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use super::streams::SharedOutput;
 use crate::cli::Exit;
 use crate::cli::commands::check::{CheckArguments, CheckResult, evaluate};
 use crate::cli::commands::status::StatusArguments;
@@ -16,13 +17,11 @@ use crate::model::{
     SessionMode, Target, Traffic,
 };
 use crate::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
-use crate::util::text::width;
-use crate::util::time::{ClusterTime, RealTime};
-
-use super::streams::SharedOutput;
 use crate::support::headless::started;
 use crate::support::mutants;
 use crate::support::views::{change, healthy, leader, leader_without_contact};
+use crate::util::text::width;
+use crate::util::time::{ClusterTime, RealTime};
 
 /// Returns a five-node view in which n1 is a stale leader, n2 is unreachable, n4 lags, and n5 has
 /// never responded.

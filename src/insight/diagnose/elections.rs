@@ -21,8 +21,7 @@ const RECENT_WINDOW: ClusterDuration = ClusterDuration::from_secs(120);
 const WARNING_WINDOW: ClusterDuration = ClusterDuration::from_secs(60);
 
 /// The thresholds for warning that the leader changes too often. Each is a number of unplanned
-/// elections and a window. The shorter window lets the warning clear sooner after a
-/// brief burst.
+/// elections and a window. The shorter window lets the warning clear sooner after a brief burst.
 const FLAPPING: [(usize, ClusterDuration); 2] = [(5, WARNING_WINDOW), (4, ClusterDuration::from_secs(20))];
 
 /// The number of restarts of one node within [`WARNING_WINDOW`] that triggers a warning.
@@ -104,8 +103,8 @@ impl Evidence<'_> {
     }
 
     /// Each member counts the leader changes since its process started. Returns the highest count,
-    /// and that member's uptime. A member also counts a change when it finds the
-    /// same leader again, so its count is limited by those of members that have run as long.
+    /// and that member's uptime. A member also counts a change when it finds the same leader again,
+    /// so its count is limited by those of members that have run as long.
     fn counted_changes(&self) -> Option<(u64, ClusterDuration)> {
         let counts: Vec<_> = self.view.nodes.iter().filter_map(|node| node.vitals.leaders_seen).collect();
         let mut highest = None;

@@ -393,7 +393,7 @@ impl Timers {
     ///
     /// The pre-vote, the vote and the first entry each take at most one commit latency. If the
     /// total approaches the election timeout, candidates compete and must retry.
-    fn election(&self) -> ClusterDuration {
+    fn election_time(&self) -> ClusterDuration {
         let again =
             if 6 * self.commit > self.shortest { self.longest + 2 * self.commit } else { ClusterDuration::ZERO };
         let slow = if self.commit > self.shortest { 3 * self.commit } else { ClusterDuration::ZERO };
@@ -402,7 +402,7 @@ impl Timers {
 
     /// Predicts how long writes pause until a new leader commits an entry.
     fn wait(&self, operation: &Operation, leader: Option<&NodeView>, projected: &ClusterView) -> ExpectedWrites {
-        let elect = self.longest + self.heartbeat + self.election();
+        let elect = self.longest + self.heartbeat + self.election_time();
         let Some(leader) = leader else {
             // A restarted node needs time to start, and then waits for an election timeout.
             let start =

@@ -85,7 +85,7 @@ fn reports(signal: &Signal, floor: f64, view: &ClusterView, past: &SignalHistory
     reports
 }
 
-/// Whether a row has been read on a member, or about it, since `since`.
+/// Whether a row has been read on a member, or about it, since a time.
 pub(super) fn is_read_since(signal: &Signal, node: &NodeView, past: &SignalHistory, since: UnixTime) -> bool {
     let key = key(signal);
     let id = engine_id(node);

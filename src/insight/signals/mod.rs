@@ -61,7 +61,7 @@ const fn resource(cause: Cause) -> Option<Resource> {
     cause.kind().row().resource
 }
 
-/// Evaluates all rows. `session_began` is when this session began.
+/// Evaluates all rows.
 pub(crate) fn evaluate(
     table: &SignalTable,
     view: &ClusterView,

@@ -239,13 +239,13 @@ fn each_simulation_branch_keeps_its_events() {
     branch(&mut state, "main");
     let all = state.events.lines.len();
     let last = recorder.recording().span_ms().1;
-    let middle_us = state.events.lines[all / 2].at;
+    let middle = state.events.lines[all / 2].at;
     assert!(branches.accept("main"));
-    branches.switch_to("other".into(), middle_us, &mut state, &mut recorder);
+    branches.switch_to("other".into(), middle, &mut state, &mut recorder);
     assert!(branches.accept("other") && !branches.accept("main"), "late views of the old branch should be ignored");
     branch(&mut state, "other");
     assert!((1..all).contains(&state.events.lines.len()));
-    assert!(state.events.lines.iter().all(|line| line.at <= middle_us));
+    assert!(state.events.lines.iter().all(|line| line.at <= middle));
     // The branch switch removed event lines, so the serial number of the next line follows a gap.
     // Lookup by serial number must still work.
     let line = state.events.lines[0].clone();

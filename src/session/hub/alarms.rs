@@ -13,8 +13,8 @@ use crate::raft::NodeId;
 use crate::session::member::MemberState;
 use crate::util::time::{ClusterTime, RealTime};
 
-/// An alarm is cleared if it is not reported for this long. The period
-/// spans several node reports and heartbeats.
+/// An alarm is cleared if it is not reported for this long. The period spans several node reports
+/// and heartbeats.
 const CLEAR_AFTER: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]

@@ -19,8 +19,8 @@ use crate::session::clock::SessionClock;
 use crate::session::member::ReplyResult;
 use crate::util::time::{ClusterTime, UnixTime};
 
-/// The length of the session's startup phase. Events that the session missed
-/// during this phase are recovered from the nodes' journals.
+/// The length of the session's startup phase. Events that the session missed during this phase are
+/// recovered from the nodes' journals.
 const STARTUP_WINDOW: Duration = Duration::from_secs(10);
 
 /// The delay before a failed journal request is retried.

@@ -21,8 +21,7 @@ use crate::util::units::{duration, exact_duration};
 /// How long a status request waits for a report from a running node.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// The most cluster time that a `step` operation lets pass. It exceeds a typical
-/// election timeout.
+/// The most cluster time that a `step` operation lets pass. It exceeds a typical election timeout.
 const STEP_MAX: ClusterDuration = ClusterDuration::from_millis(400);
 
 /// The operations that are waiting for reports from the nodes.

@@ -161,8 +161,8 @@ fn safety_view(checker: &SharedChecker, view: &ClusterView) -> SafetyView {
     lock(checker).view(ReportCoverage { missing, covered: members - missing_reports.len(), members })
 }
 
-/// Returns how long a node has gone without reporting. Returns `None` if no report
-/// is overdue, or if the node is known not to be running.
+/// Returns how long a node has gone without reporting. Returns `None` if no report is overdue, or
+/// if the node is known not to be running.
 fn report_gap(view: &ClusterView, node: &NodeView) -> Option<Duration> {
     let reach = node.connection.as_ref()?;
     if view.stopped

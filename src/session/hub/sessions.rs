@@ -20,8 +20,8 @@ use crate::util::queue_map::QueueMap;
 use crate::util::sync::lock;
 use crate::util::time::{ClusterDuration, ClusterTime};
 
-/// A client session is replaced after being idle for this long. This
-/// is half of the nodes' expiry time, to allow for slow commands and clock drift.
+/// A client session is replaced after being idle for this long. This is half of the nodes' expiry
+/// time, to allow for slow commands and clock drift.
 const IDLE_MAX: ClusterDuration = ClusterDuration::from_micros(SessionLimits::DEFAULT.idle.as_micros() as u64 / 2);
 
 /// How long client sessions stay disabled after the cluster reports that it does not support them.

@@ -94,7 +94,7 @@ fn outcome(call: &ClientCall) -> (String, Slot) {
 }
 
 /// Returns when a call ended, or `None` if it may still take effect.
-fn end(call: &ClientCall) -> Option<ClusterTime> {
+fn ended_at(call: &ClientCall) -> Option<ClusterTime> {
     call.end.filter(|(_, end)| *end != CallOutcome::Unknown).map(|(to, _)| to)
 }
 
@@ -103,8 +103,8 @@ fn bar(call: &ClientCall, (from, to): (ClusterTime, ClusterTime), columns: u16, 
     let columns = u64::from(columns);
     let place = |at: ClusterTime| at.min(to).since(from) * columns.saturating_sub(1) / to.since(from);
     let from = place(call.from);
-    let to = end(call).map_or_else(|| columns.saturating_sub(1), place).max(from);
-    let open = if end(call).is_none() { "?" } else { glyphs.vertical };
+    let to = ended_at(call).map_or_else(|| columns.saturating_sub(1), place).max(from);
+    let open = if ended_at(call).is_none() { "?" } else { glyphs.vertical };
     let body = glyphs.bar_full.repeat(usize::try_from(to - from).unwrap_or(0));
     format!("{}{body}{open}", " ".repeat(usize::try_from(from).unwrap_or(0)))
 }
@@ -136,7 +136,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         lines.push(vec![span("no writes or reads yet: s submits, R reads", muted)]);
         return lines;
     };
-    let ends = scaled.iter().map(|call| end(call).unwrap_or(state.view.now));
+    let ends = scaled.iter().map(|call| ended_at(call).unwrap_or(state.view.now));
     let to = ends.max().unwrap_or(from).max(from + ClusterDuration::from_micros(1));
     let available = columns.saturating_sub(COMMAND_WIDTH + OUTCOME_WIDTH + 2);
     for call in state.requests.calls().newest() {

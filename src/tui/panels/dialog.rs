@@ -35,8 +35,8 @@ use crate::tui::widgets::writer::{LineWriter, draw_input};
 use crate::tui::widgets::{TextView, labeled_lines};
 use crate::util::time::RealTime;
 
-/// How long a new dialog ignores keys. A key that arrives this soon was meant for
-/// the previous screen.
+/// How long a new dialog ignores keys. A key that arrives this soon was meant for the previous
+/// screen.
 const INPUT_GUARD: Duration = Duration::from_millis(200);
 
 /// The longest reason or name that can be typed.

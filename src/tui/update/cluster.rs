@@ -22,8 +22,7 @@ use crate::tui::widgets::text::sanitize;
 use crate::tui::{changes, command, layout, milestones, operator_layout, pane_needs};
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
-/// The redraw interval for the panels of an idle cluster. The header is redrawn
-/// every second.
+/// The redraw interval for the panels of an idle cluster. The header is redrawn every second.
 const IDLE_REDRAW_INTERVAL: ClusterDuration = ClusterDuration::from_secs(5);
 
 /// Applies a new cluster view.

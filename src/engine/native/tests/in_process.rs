@@ -292,10 +292,10 @@ async fn stepping_a_stopped_clock_after_leader_crash_elects_new_leader() {
     let mut cluster = TestSession::start(fast(3));
     cluster.request_all_ok(&["wait leader", "wait converged", "crash leader", "stop"]).await;
     for _ in 0..200 {
-        let before_us = cluster.view().now;
+        let before = cluster.view().now;
         cluster.request_ok("step").await;
         let view = cluster.view();
-        assert!(view.stopped && view.now >= before_us);
+        assert!(view.stopped && view.now >= before);
         if view.leader().is_some() {
             cluster.finish().await;
             return;
