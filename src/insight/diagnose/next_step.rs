@@ -325,7 +325,7 @@ impl Evidence<'_> {
             format!("fix the cause of each halt, and start {nodes}")
         } else if problems.iter().all(|(_, problem)| *problem == NodeProblem::Lost) {
             format!(
-                "start {nodes}, or check the network to them. If servers were renamed or replaced, first go back to the old names, which count as voters until a leader removes them"
+                "start {nodes}, or check the network to them. If servers were renamed or replaced, first go back to the old names, which count as voters until a leader removes them. If the new names count too, also start an empty server with one of them"
             )
         } else if problems.iter().any(times_out) {
             format!(
