@@ -6,6 +6,7 @@ use clap::Args;
 
 use super::commands::time;
 use crate::model::{Bounds, Limits, values};
+use crate::util::time::ClusterDuration;
 
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Thresholds")]
@@ -19,12 +20,12 @@ pub struct Thresholds {
     pub lag_critical: Option<u64>,
 
     /// WARNING threshold for how long a node is unreachable from the leader or this command
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub seen_warning: Option<Duration>,
+    #[arg(long, value_name = "TIME", value_parser = cluster_time)]
+    pub seen_warning: Option<ClusterDuration>,
 
     /// CRITICAL threshold for how long a node is unreachable from the leader or this command
-    #[arg(long, value_name = "TIME", value_parser = time)]
-    pub seen_critical: Option<Duration>,
+    #[arg(long, value_name = "TIME", value_parser = cluster_time)]
+    pub seen_critical: Option<ClusterDuration>,
 
     /// Warn if a certificate expires within this many days [default: a quarter of its lifetime, at most 30]
     #[arg(long, value_name = "DAYS")]
@@ -53,6 +54,10 @@ pub struct LimitArguments {
 
     #[command(flatten)]
     pub thresholds: Thresholds,
+}
+
+fn cluster_time(text: &str) -> Result<ClusterDuration, values::ValueError> {
+    values::duration(text.trim()).map(ClusterDuration::from_micros)
 }
 
 /// Parses a size into bytes. A number without a unit is in MiB.

@@ -7,6 +7,7 @@ use super::finding::Finding;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, ConnectFailure, DatabaseSize, NodeView, RunState, SourceStatus};
 use crate::raft::{NodeId, format_node_ids};
+use crate::util::time::ClusterDuration;
 use crate::util::units::{age, percent, size};
 
 /// The worst known value of each figure among the members.
@@ -14,7 +15,7 @@ use crate::util::units::{age, percent, size};
 pub(crate) struct WorstFigures {
     /// The lag of a running member in entries, or `None` if that of some member is unknown.
     pub lag: Option<u64>,
-    pub seen: Option<Duration>,
+    pub seen: Option<ClusterDuration>,
     pub certificate_days: Option<i64>,
     /// The p99 latency of disk syncs.
     pub sync: Option<Duration>,
@@ -58,10 +59,10 @@ impl WorstFigures {
 }
 
 /// Returns the time since the leader or this console last heard from `node`, whichever is longer.
-pub(super) fn time_unseen(view: &ClusterView, node: &NodeView) -> Option<Duration> {
+pub(super) fn time_unseen(view: &ClusterView, node: &NodeView) -> Option<ClusterDuration> {
     let by_leader = view.leader().and_then(|leader| leader.follower(node.id)?.silence);
-    let by_leader = by_leader.map(|silence| view.pace.to_real(silence));
-    by_leader.max(node.connection.as_ref().and_then(|connection| connection.age))
+    let by_console = node.connection.as_ref().and_then(|connection| connection.age);
+    by_leader.max(by_console.map(|age| view.pace.to_cluster(age)))
 }
 
 /// Returns the days until the first of a member's certificates expires.

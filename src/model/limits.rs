@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::util::time::ClusterDuration;
+
 /// The values above which a figure is a warning, or critical.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bounds<T> {
@@ -22,7 +24,7 @@ pub struct Limits {
     /// For a member's lag, in entries.
     pub lag: Bounds<u64>,
     /// For the time since a member was last heard from.
-    pub seen: Bounds<Duration>,
+    pub seen: Bounds<ClusterDuration>,
     /// The least remaining validity of a certificate. Without it, the member's own alarm is used,
     /// whose threshold depends on the certificate's lifetime.
     pub certificate_days: Option<i64>,

@@ -109,7 +109,7 @@ fn check_json_reports_lease_reads_on_any_node() {
 #[test]
 fn check_json_matches_golden_files() {
     let plain = CheckArguments { expect: 5, ..CheckArguments::default() };
-    let (lag, seen) = (Some(40), Some(Duration::from_secs(2)));
+    let (lag, seen) = (Some(40), Some(ClusterDuration::from_secs(2)));
     let thresholds = Thresholds { lag_critical: lag, seen_critical: seen, ..Thresholds::default() };
     let bounds = CheckArguments { thresholds, ..plain.clone() };
     let thresholds = Thresholds { lag_warning: lag, seen_warning: seen, ..Thresholds::default() };

@@ -21,7 +21,7 @@ use crate::support::headless::started;
 use crate::support::mutants;
 use crate::support::views::{change, healthy, leader, leader_without_contact};
 use crate::util::text::width;
-use crate::util::time::{ClusterTime, RealTime};
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
 /// Returns a five-node view in which n1 is a stale leader, n2 is unreachable, n4 lags, and n5 has
 /// never responded.
@@ -207,12 +207,12 @@ fn check_warns_about_missing_or_lagging_nodes() {
     reports(&troubled(), |arguments| arguments.thresholds.lag_warning = Some(40), "n4 lags 41 entries");
     reports(
         &troubled(),
-        |arguments| arguments.thresholds.seen_warning = Some(Duration::from_secs(2)),
+        |arguments| arguments.thresholds.seen_warning = Some(ClusterDuration::from_secs(2)),
         "n4 was last seen 2.5s ago",
     );
     let bounds = |arguments: &mut CheckArguments| {
         arguments.thresholds.lag_warning = Some(41);
-        arguments.thresholds.seen_warning = Some(Duration::from_millis(2_500));
+        arguments.thresholds.seen_warning = Some(ClusterDuration::from_millis(2_500));
     };
     let verdict = run_check(&troubled(), bounds);
     assert!(

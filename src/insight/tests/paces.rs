@@ -113,13 +113,18 @@ fn forecast_weighs_the_disk_against_the_election_timeout() {
 }
 
 #[test]
-fn time_since_a_member_was_seen_is_real_time() {
-    let mut view = healthy(3);
-    for follower in view.nodes[2].followers.iter_mut().flatten() {
-        follower.silence = Some(ClusterDuration::from_millis(100));
+fn time_since_a_member_was_seen_is_the_longer_one_of_the_leader_and_the_console() {
+    for (console_ms, seen_ms) in [(50, 100), (200, 200)] {
+        let mut view = fresh_reports();
+        for follower in view.nodes[2].followers.iter_mut().flatten() {
+            follower.silence = Some(ClusterDuration::from_millis(100));
+        }
+        view.nodes[0].connection.as_mut().unwrap().age = Some(Duration::from_millis(console_ms));
+        for pace in PACES {
+            let seen = WorstFigures::of(&at_pace(view.clone(), pace)).seen;
+            assert_eq!(seen, Some(ClusterDuration::from_millis(seen_ms)), "{console_ms} ms at {pace}");
+        }
     }
-    let seen = PACES.map(|pace| WorstFigures::of(&at_pace(view.clone(), pace)).seen);
-    assert_eq!(seen, [100, 500, 2_500, 10].map(|ms| Some(Duration::from_millis(ms))));
 }
 
 #[test]

@@ -1,10 +1,9 @@
 //! Formats the performance data, which follows the `|` in a monitoring plugin's output. In that
 //! format, `U` is an unknown value, and a threshold that ends in `:` is a minimum.
 
-use std::time::Duration;
-
 use crate::insight::WorstFigures;
 use crate::model::ClusterView;
+use crate::util::time::Span;
 
 fn or_empty(value: Option<impl ToString>) -> String {
     value.map(|value| value.to_string()).unwrap_or_default()
@@ -14,8 +13,8 @@ fn or_unknown(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "U".to_owned(), |value| value.to_string())
 }
 
-fn seconds(time: Duration) -> f64 {
-    time.as_micros() as f64 / 1e6
+fn seconds(time: impl Span) -> f64 {
+    time.micros() as f64 / 1e6
 }
 
 pub(super) fn data(view: &ClusterView, worst: &WorstFigures) -> String {
