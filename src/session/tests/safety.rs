@@ -7,6 +7,7 @@ use crate::engine::native::Spec;
 use crate::model::{ClusterView, Request, SafetyVerdict, grammar};
 use crate::raft::NodeId;
 use crate::support::session::TestSession;
+#[cfg(feature = "mutants")]
 use crate::util::time::ClusterDuration;
 
 /// A fault scenario to run against the cluster.
