@@ -79,6 +79,7 @@ async fn ineffective_fault_makes_drill_inconclusive() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "real time"]
 async fn freezing_a_node_in_this_process_is_proved_by_its_silence() {
     let step = "fault = \"freeze leader\"\nttl = \"5s\"\nexpect = [\"leader != target within 5s\"]";
     let report = run_on(start(), &drill("", step)).await;

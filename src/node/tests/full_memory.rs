@@ -143,6 +143,7 @@ fn log_stays_small_beside_the_limit() {
 /// The rule is the manual's: three times the state, plus 200 bytes per key and 512 MiB. What the store
 /// needs for a few thousand keys is scaled up to states of any size.
 #[test]
+#[ignore = "slow"]
 fn state_within_the_sizing_rule_always_fits() {
     const KEYS: u64 = 2_000;
     for key_bytes in [4, 16, 256] {

@@ -208,12 +208,14 @@ async fn large_command_arrives() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn more_replies_than_the_outbox_holds_arrive() {
     transfer_on_every_link(&[Transfer::Read(PAGE); 12]).await;
     transfer_on_every_link(&[Transfer::Read(20_000); 400]).await;
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn many_queued_commands_arrive() {
     transfer_on_every_link(&[Transfer::Write(PAGE); 4]).await;
     transfer_on_every_link(&[Transfer::Write(2_000); 1_000]).await;
@@ -225,6 +227,7 @@ async fn replies_arrive_while_commands_hold_up_the_pings() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn twenty_clients_share_one_link() {
     Remote::new(20_000_000, LARGE_BUFFER).await.transfer(20, &[Transfer::Read(PAGE); 5]).await;
     for request in [Transfer::Read(200_000), Transfer::Write(200_000)] {

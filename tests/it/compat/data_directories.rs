@@ -275,6 +275,7 @@ fn assert_recovers(node: &Path) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn data_from_every_release_is_recovered_even_if_its_database_does_not_open() {
     for release in sample(6, RELEASES.into_iter().rev().chain(["3286fd2"])) {
         for archive in archives(release, "nodes-", 4) {

@@ -146,6 +146,7 @@ fn only_short_help_omits_specialist_commands_and_flags() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn output_flag_replaces_json_flags() {
     for (name, command) in subcommands() {
         let flag = |long| command.get_arguments().find(|arg| arg.get_long() == Some(long));

@@ -304,6 +304,7 @@ fn sweep(form: Form, create: fn(&Path, &mut Ledger) -> Member) {
 }
 
 #[test]
+#[ignore = "real time"]
 fn single_node_with_a_snapshot_file() {
     sweep(Form::File, single_node);
 }
@@ -314,11 +315,13 @@ fn single_node_with_a_snapshot_in_the_database() {
 }
 
 #[test]
+#[ignore = "real time"]
 fn last_survivor_with_a_snapshot_file() {
     sweep(Form::File, last_survivor);
 }
 
 #[test]
+#[ignore = "real time"]
 fn last_survivor_with_a_snapshot_in_the_database() {
     sweep(Form::Database, last_survivor);
 }

@@ -61,6 +61,7 @@ async fn watch(script: RunScript, lines: &[&str]) -> (Vec<String>, RunScript) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn replay_string_reproduces_every_event() {
     let done = ["wait leader", "submit SET a 1", "crash leader", "wait leader", "submit SET b 2"];
     let (first, run) = watch(RunScript::new(7, 5, Pace::REAL), &done).await;

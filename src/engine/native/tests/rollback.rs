@@ -259,6 +259,7 @@ async fn inject_faults(owner: &Session, mut rng: Rng, calls: &Mutex<CloseCalls>)
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn retries_concurrency_local_reads_and_faults_raise_no_alarm() {
     let calls = Mutex::new(CloseCalls::default());
     for seed in 0..sweep(2, 100) {

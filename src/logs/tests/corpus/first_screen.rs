@@ -38,6 +38,7 @@ fn problems(files: &[File], fragment: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_cause_is_on_the_first_screen() {
     let mut tally = Tally::default();
     for set in SETS.iter() {

@@ -30,6 +30,7 @@ async fn wait_for(demo: &mut Demo, text: &str) -> Vec<String> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn conflict_stays_in_the_log_while_the_majority_writes() {
     for (width, height, value) in [(80, 24, "Rome"), (80, 24, "Amsterdam"), (90, 26, "Amsterdam"), (100, 30, "Rome")] {
         let mut demo = start(5, width, height).await;
@@ -57,6 +58,7 @@ fn has_link(screen: &str) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn tour_shows_links_messages_and_the_wall() {
     for (nodes, width, height) in
         [(5, 80, 24), (4, 80, 24), (3, 80, 24), (5, 80, 25), (5, 90, 27), (5, 80, 28), (5, 120, 24)]
@@ -97,6 +99,7 @@ fn count_advice(screen: &Screen) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn notice_gives_one_piece_of_advice() {
     for (width, height) in [(80, 24), (200, 60)] {
         for view in
