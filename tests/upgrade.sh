@@ -2,13 +2,13 @@
 # Upgrades a cluster of an earlier release to this checkout, node by node, while clients write.
 # For 0.5.0 and 0.6.0, it also tests the rollback.
 #
-#   tests/upgrade.sh [COMMIT]      default: 7e6cfe02 (release 0.6.0)
+#   tests/upgrade.sh [COMMIT]      default: 83a91678 (release 0.7.0)
 #
 # The earlier release is built from the git history, into target/releases/.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=${1:-7e6cfe02}
+commit=${1:-83a91678}
 checkout=$PWD/target/releases/$commit
 if [ ! -x "$checkout/raft-tui" ]; then
   git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {

@@ -103,6 +103,7 @@ fn status_of_one_moment_equals_that_of_a_full_replay_without_stored_history() {
         "72dbb8d3/recording.rtd",
         "49663cdf/recording.rtd",
         "7e6cfe02/recording.rtd",
+        "83a91678/recording.rtd",
     ] {
         assert_agrees_with_full_replay(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name), 3);
     }

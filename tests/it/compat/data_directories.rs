@@ -208,6 +208,38 @@ fn data_from_0_6_0_opens_in_node_processes() {
 }
 
 #[test]
+fn data_from_0_7_0_opens_in_one_process() {
+    assert_opens_in_process("83a91678", 6);
+}
+
+#[test]
+fn data_from_0_7_0_opens_in_node_processes() {
+    assert_opens_as_processes("83a91678", 4);
+}
+
+#[test]
+fn snapshot_file_from_0_7_0_opens_and_its_record_is_enough_to_recover() {
+    let archive = fixture("83a91678/large-snapshot-closed.tar.gz");
+    let mut nodes = Nodes::prepare(3, &[]);
+    unpack(&archive, &nodes.path(""));
+    nodes.start_all();
+    check_content(&mut nodes.console(), 0);
+    drop(nodes);
+
+    let data = unpacked(&archive);
+    fs::remove_dir_all(data.path().join("n1/db")).expect("the directory should be removed");
+    let mut survivor = Nodes::prepare(1, &[]);
+    let mut recover = clean_command(PROGRAM);
+    recover.args(["recover", "--as-only-member", "--yes", "--data-dir"]).arg(data.path().join("n1"));
+    let output = finish(recover.arg("--to").arg(survivor.path("n1")));
+    assert_eq!(output.code, 0, "{output:?}");
+    survivor.start_all();
+    let mut console = survivor.console();
+    assert_eq!(console.value("read city"), "Oslo");
+    assert!(console.value("read large10").contains("0000000000"));
+}
+
+#[test]
 fn logs_wrongly_quarantined_by_0_1_1_are_restored() {
     assert_opens_in_process(QUARANTINED, 2);
     assert_opens_as_processes(QUARANTINED, 2);

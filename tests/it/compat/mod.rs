@@ -16,9 +16,9 @@ use std::process::{Output, Stdio};
 
 use crate::support::command::clean_command;
 
-/// The commit hashes of releases 0.1.1 to 0.6.0, which name their fixtures. Release 0.1.0
+/// The commit hashes of releases 0.1.1 to 0.7.0, which name their fixtures. Release 0.1.0
 /// is omitted, because it did not write every kind of file.
-const RELEASES: [&str; 6] = ["8ee281b", "ea9f5ac8", "89f5bcb1", "72dbb8d3", "49663cdf", "7e6cfe02"];
+const RELEASES: [&str; 7] = ["8ee281b", "ea9f5ac8", "89f5bcb1", "72dbb8d3", "49663cdf", "7e6cfe02", "83a91678"];
 
 /// Returns the path of a file in `tests/fixtures`.
 fn fixture(name: &str) -> PathBuf {
