@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::StatVfs;
@@ -108,6 +108,19 @@ impl NodeDir {
             .open(&path)
             .context("opening", &path)?;
         self.take_lock(file, path)
+    }
+
+    /// Closes the databases to other users. A copy or an earlier release may have left them open.
+    pub(super) fn make_private(&self) {
+        for entry in fs::read_dir(&self.path).into_iter().flatten().flatten() {
+            let path = entry.path();
+            let is_database = path == self.database || entry.file_name().to_string_lossy().starts_with("db.broken");
+            let holds_data = is_database || path == self.snapshots || path == self.journal_backup;
+            if holds_data && let Ok(meta) = path.metadata() {
+                // Only the owner may change a mode, and a node may write through its group.
+                let _ = fs::set_permissions(path, fs::Permissions::from_mode(meta.permissions().mode() & !0o077));
+            }
+        }
     }
 
     fn take_lock(&self, file: File, path: PathBuf) -> Result<Lock, StorageError> {

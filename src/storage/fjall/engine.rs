@@ -156,6 +156,8 @@ impl Fjall {
     }
 
     pub(super) fn create(path: &Path) -> Result<Self, StorageError> {
+        // The modes of fjall's files follow the umask, so the directory must keep others out.
+        durable::create_dir_all(path).context("creating", path)?;
         let inner = builder(path).open().map_err(storage_error("creating the database"))?;
         let keyspace = |name| {
             // Tables are only scanned once, at startup, so filters and small blocks don't help.

@@ -102,6 +102,7 @@ impl Opening {
             Fence::create(files.as_ref(), &node_dir.fence, identity, random::id())?;
         }
         let (mut fence, mut mark) = open_fence_and_mark(files.as_ref(), &node_dir, identity, now)?;
+        node_dir.make_private();
         let mut snapshots = SnapshotBodies::new(Arc::clone(&files), node_dir.snapshots.clone());
         snapshots.min_free_bytes = min_free_bytes;
         let has_snapshots = snapshots.remove_unfinished()?;

@@ -12,6 +12,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use xxhash_rust::xxh3::xxh3_128;
@@ -256,7 +257,9 @@ fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
 /// zeros can be most of the file.
 pub(super) fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), StorageError> {
     let mut source = File::open(from).context("opening", from)?;
-    let mut target = File::create(to).context("creating", to)?;
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).truncate(true).mode(durable::PRIVATE);
+    let mut target = options.open(to).context("creating", to)?;
     let zeros = vec![0; 64 << 10];
     let mut block = zeros.clone();
     let mut offset = 0;

@@ -32,7 +32,7 @@ pub(super) fn copy(root: &Path, path: &Path) -> Result<Fjall, StorageError> {
 }
 
 fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
-    fs::create_dir_all(to)?;
+    crate::util::durable::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let target = to.join(entry.file_name());
