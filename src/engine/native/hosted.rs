@@ -70,6 +70,7 @@ impl LocalNodeConfig<'_> {
             base_rules: base_rules.clone(),
             keys: ChaosFlags { cluster: true, node: true },
             tokens: None,
+            local_users: None,
             tls_acceptor: None,
             insecure: false,
             open_files: None,

@@ -414,10 +414,12 @@ impl ConnectionTask {
             self.access = self.access.min(Access::Operator);
         }
         let failure = match refusal {
-            Rejection::Version | Rejection::NotAllowed => return ConnectError::refused(refusal.to_string()),
+            Rejection::NotAConsole | Rejection::Version | Rejection::NotAllowed | Rejection::OtherUser { .. } => {
+                return ConnectError::refused(refusal.to_string());
+            }
             // The other rejections are not permanent: a retry, or a lower access level, may succeed.
             Rejection::Full | Rejection::TooManyClients { .. } | Rejection::TooFewFiles { .. } => ConnectFailure::FULL,
-            Rejection::NotAConsole | Rejection::ChaosDisabled | Rejection::Starting => ConnectFailure::Other,
+            Rejection::ChaosDisabled | Rejection::Starting => ConnectFailure::Other,
         };
         ConnectError::lost(refusal.to_string()).with_failure(failure)
     }

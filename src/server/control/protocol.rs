@@ -45,7 +45,10 @@ use crate::transport::alarm::{AlarmKind, Problem};
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
 /// The oldest and newest supported protocol versions.
-pub const VERSIONS: (u16, u16) = (3, 9);
+pub const VERSIONS: (u16, u16) = (3, 10);
+
+/// The protocol version that added [`Rejection::OtherUser`].
+pub(crate) const OTHER_USER_SINCE: u16 = 10;
 
 /// The protocol version that added [`NodeState::sent`].
 pub(crate) const SENT_SINCE: u16 = 9;
@@ -141,6 +144,11 @@ pub enum Rejection {
         "it has reached its limit of {limit} clients, because it may open only {files} files; close some clients, or raise the node's `ulimit -n`"
     )]
     TooFewFiles { limit: usize, files: u64 },
+    #[error(
+        "it has no tokens, so it admits only its own user and root: run this with `sudo -u '#{own_user}'`, or give \
+         the node and this command a --token-file"
+    )]
+    OtherUser { own_user: u32 },
 }
 
 /// Proof that a console knows a token: an HMAC-SHA256 of both nonces, the session ID and the access

@@ -11,7 +11,7 @@ use crate::model::policy::ChaosFlags;
 use crate::raft::Options;
 use crate::server::control::audit::{Audit, AuditQueue};
 use crate::server::control::live_tokens::{LiveTokens, TokenFileWatcher};
-use crate::server::control::port::{ControlConfig, ControlServer, TlsAcceptor};
+use crate::server::control::port::{ControlConfig, ControlServer, LocalUsers, TlsAcceptor};
 use crate::server::control::tokens::{TokenError, Tokens};
 use crate::server::{NodeConfig, Timing};
 use crate::storage::faulty::FaultHandle;
@@ -79,6 +79,9 @@ impl ControlPort {
             tls: tls.clone(),
             tokens: tokens.clone(),
         };
+        // Such a port is on the loopback address, which every user of the machine can reach.
+        let is_unprotected = tokens.is_none() && !config.insecure;
+        let local_users = (is_unprotected && cfg!(target_os = "linux")).then(LocalUsers::of_this_machine);
         let server = ControlConfig {
             node: Arc::clone(&node) as _,
             id: config.id,
@@ -88,6 +91,7 @@ impl ControlPort {
             base_rules: base_rules(config),
             keys: ChaosFlags { cluster: cluster_id::allows_faults(cluster), node: config.enable_chaos },
             tokens,
+            local_users,
             tls_acceptor: tls.map(tls_acceptor),
             insecure,
             open_files: getrlimit(Resource::Nofile).current,

@@ -346,6 +346,7 @@ pub fn server(
         base_rules: clean(),
         keys,
         tokens: tokens.map(Into::into),
+        local_users: None,
         tls_acceptor: None,
         insecure: false,
         open_files: None,

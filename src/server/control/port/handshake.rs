@@ -9,12 +9,13 @@ use std::sync::Arc;
 use tokio::time::timeout;
 
 use super::HANDSHAKE_TIMEOUT;
+use super::local_users::Caller;
 use super::state::{ServerState, SessionGuard};
 use crate::model::operation::Access;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::protocol::{
-    Admission, CLIENTS_SINCE, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, Proof, Purpose, Rejection,
-    VERSIONS, Welcome,
+    Admission, CLIENTS_SINCE, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, OTHER_USER_SINCE, Proof,
+    Purpose, Rejection, VERSIONS, Welcome,
 };
 use crate::server::control::tokens::{Claim, Holder, is_valid_name, random_bytes};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
@@ -39,6 +40,7 @@ pub(super) struct Peer {
 pub(super) async fn accept(
     state: &Arc<ServerState>,
     wire: Wire,
+    listener: SocketAddr,
     from: SocketAddr,
 ) -> Option<(Peer, FrameReader, FrameWriter)> {
     let wire = match &state.spec.tls_acceptor {
@@ -72,7 +74,8 @@ pub(super) async fn accept(
     writer.send(&Challenge::Prove { version, nonce: claim.node_nonce, proof_wanted }).await.ok()?;
     let proof = timeout(HANDSHAKE_TIMEOUT, reader.next::<Proof>()).await.ok()?.ok()??;
     let purpose = if version >= CLIENTS_SINCE { Some(reader.next::<Purpose>().await.ok()??) } else { None };
-    match authenticate(state, &hello, version, &claim, &proof, purpose, from) {
+    let is_allowed = check_user(state, version, listener, from).await;
+    match is_allowed.and_then(|()| authenticate(state, &hello, version, &claim, &proof, purpose, from)) {
         Ok((peer, welcome)) => {
             writer.set_max_bytes(FRAME_BYTES_MAX);
             writer.send(&Admission::Welcome(Box::new(welcome))).await.ok()?;
@@ -91,6 +94,21 @@ pub(super) async fn accept(
             let _ = writer.send(&Admission::Refused(rejection)).await;
             None
         }
+    }
+}
+
+/// Refuses another user of this machine, if the port has no other protection.
+async fn check_user(
+    state: &ServerState,
+    version: u16,
+    listener: SocketAddr,
+    from: SocketAddr,
+) -> Result<(), Rejection> {
+    let Some(users) = &state.spec.local_users else { return Ok(()) };
+    match users.identify(listener, from).await {
+        Caller::Trusted | Caller::Unknown => Ok(()),
+        Caller::Other if version < OTHER_USER_SINCE => Err(Rejection::NotAllowed),
+        Caller::Other => Err(Rejection::OtherUser { own_user: users.own_user }),
     }
 }
 

@@ -17,6 +17,7 @@ mod faults;
 mod handshake;
 mod inbox;
 mod local;
+mod local_users;
 mod outbox;
 mod reply;
 mod requests;
@@ -48,6 +49,7 @@ use crate::transport::faults::Rules;
 use crate::transport::net::{self, BoxFuture, Net, Wire};
 pub use events::EventBus;
 pub(crate) use local::LocalConsole;
+pub use local_users::LocalUsers;
 pub use reply::ReplyTo;
 pub use state::ServerState;
 
@@ -149,8 +151,10 @@ pub struct ControlConfig {
     pub base_rules: Rules,
     /// Whether the cluster and this node allow fault injection.
     pub keys: ChaosFlags,
-    /// The accepted tokens. If `None`, anyone may connect with viewer or operator access.
+    /// The accepted tokens. If `None`, a console needs none for viewer or operator access.
     pub tokens: Option<LiveTokens>,
+    /// Set if only the node's own user and root may connect.
+    pub local_users: Option<LocalUsers>,
     pub tls_acceptor: Option<TlsAcceptor>,
     /// Whether other machines can connect without authentication or encryption.
     pub insecure: bool,
@@ -207,6 +211,7 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
     let limits =
         HandshakeLimits { total: HANDSHAKES_MAX, per_address: HANDSHAKES_MAX, duration: 3 * HANDSHAKE_TIMEOUT };
     let pending = Arc::new(PendingHandshakes::new(limits));
+    let address = listener.address();
     loop {
         let (wire, from) = tokio::select! {
             accepted = listener.accept() => match accepted {
@@ -226,7 +231,9 @@ pub async fn serve(mut listener: Box<dyn net::Listener>, state: Arc<ServerState>
         consoles.spawn(async move {
             let traffic = Traffic::new();
             let wire = traffic.record(wire);
-            if let Ok(Some((peer, reader, writer))) = handshake.run(handshake::accept(&state, wire, from)).await {
+            if let Ok(Some((peer, reader, writer))) =
+                handshake.run(handshake::accept(&state, wire, address, from)).await
+            {
                 handshake.record_success();
                 console::serve(state, peer, &traffic, reader, writer).await;
             }

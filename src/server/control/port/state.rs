@@ -12,7 +12,6 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
-use super::ControlConfig;
 use super::backup::BackupStream;
 use super::budget::Budget;
 use super::capacity::{CLIENTS_MAX, Capacity};
@@ -20,11 +19,13 @@ use super::crashes::DiskFailure;
 use super::reply::{CompletedRequest, Waiter};
 use super::requests::{REPLIES_MAX, Requests};
 use super::routing::Routing;
+use super::{ControlConfig, LocalUsers};
 use crate::model::operation::Access;
 use crate::model::policy::Armed;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::leases::Leases;
 use crate::server::control::protocol::{NodeState, Purpose, Rejection, Welcome};
+use crate::transport::alarm::{AlarmKind, Problem};
 
 /// The maximum number of sessions that a node remembers. All connections can be lost at once, and
 /// still find their sessions when they return.
@@ -280,6 +281,9 @@ impl ServerState {
             return Arc::clone(state);
         }
         let mut state = self.spec.node.node_state();
+        if let Some(text) = self.spec.local_users.as_ref().and_then(LocalUsers::alarm) {
+            state.add_alarm(Problem::local(AlarmKind::Access, text));
+        }
         let now_ms = self.now_ms();
         let mut inner = self.lock();
         state.faults = inner.leases.views(now_ms);
