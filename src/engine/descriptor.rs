@@ -88,7 +88,7 @@ impl EngineDescriptor {
             advice: |_| Vec::new(),
             signals: &SignalTable::EMPTY,
             variables: ClientVariables::NONE,
-            conventions: Conventions { token_header: None, headers: &[], role_domain: None },
+            conventions: Conventions::NONE,
             proxy: ClientProxy::HTTP,
             flags: &[],
             presets: &[],

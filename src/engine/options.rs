@@ -8,6 +8,7 @@ use super::Preset;
 use super::dial::{ClientProxy, Dialer};
 use super::login::ClientPort;
 use super::polled::http::Interceptor;
+use super::polled::plain_check::PlainCheck;
 use super::polled::tls::ClientTls;
 use super::secret::{self, Clearance, Origin, Protection, Secret};
 use crate::model::Access;
@@ -110,6 +111,12 @@ pub struct Conventions {
     pub headers: &'static [(&'static str, &'static str)],
     /// Set if the certificates of all servers list `server.REGION.DOMAIN`.
     pub role_domain: Option<&'static str>,
+    pub plain_check: PlainCheck,
+}
+
+impl Conventions {
+    pub(super) const NONE: Self =
+        Self { token_header: None, headers: &[], role_domain: None, plain_check: PlainCheck::NONE };
 }
 
 /// How to reach the members of a cluster.

@@ -1,7 +1,8 @@
 //! Holds the passwords, tokens and keys of other engines, and decides where they may be sent.
 //!
 //! A [`Secret`] cannot be printed or serialized. Reading it takes a `Clearance`, which only
-//! `clearance` gives.
+//! `clearance` gives. Without TLS, the peer must also have answered in the right protocol first:
+//! see `polled::plain_check`. NATS and SOCKS5 begin with a greeting, and an HTTP proxy must ask.
 
 /// A value that only its server may learn.
 #[derive(Clone, PartialEq, Eq)]

@@ -10,7 +10,12 @@ use super::{ClientVariables, EngineDescriptor};
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: |options| procedures(&CONSUL, options),
     signals: &signals::TABLE,
-    conventions: Conventions { token_header: Some("x-consul-token"), headers: &[], role_domain: Some("consul") },
+    conventions: Conventions {
+        token_header: Some("x-consul-token"),
+        headers: &[],
+        role_domain: Some("consul"),
+        plain_check: super::nomad::PLAIN_CHECK,
+    },
     log: Some("/v1/agent/monitor?loglevel=warn&logjson=true"),
     variables: CONSUL.variables,
     addressing: Addressing {

@@ -7,6 +7,7 @@
 use std::net::IpAddr;
 use std::str::FromStr;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -40,6 +41,8 @@ pub struct Proxy {
     /// The user name, percent-encoded as in the URL.
     user: Option<String>,
     password: Option<Secret<Vec<u8>>>,
+    /// Whether an HTTP proxy has asked for a login. Until then the port may be one that expects TLS.
+    wants_login: AtomicBool,
     /// The setting that names the proxy, unless that is `--proxy`.
     source: Option<String>,
     pub(super) attempts: Attempts,
@@ -68,6 +71,7 @@ impl FromStr for Proxy {
             address,
             user: (!login.is_empty()).then(|| user.to_owned()),
             password: password.map(percent_decode).map(Secret::new),
+            wants_login: AtomicBool::new(false),
             source: None,
             attempts: Attempts::default(),
             extra_time: OnceLock::new(),
@@ -115,7 +119,7 @@ impl Proxy {
         self.source.as_deref()
     }
 
-    pub(super) const fn has_password(&self) -> bool {
+    pub(crate) const fn has_password(&self) -> bool {
         self.password.is_some()
     }
 
@@ -139,10 +143,11 @@ impl Proxy {
 
     pub(super) async fn connect(&self, target: &str) -> Result<Wire, DialError> {
         let tunnel = async {
-            let wire = timeout(ROUTE_TIMEOUT + self.extra_time.get().copied().unwrap_or_default(), self.open())
-                .await
-                .map_err(|_| io::Error::other("no answer in time"))??;
-            if self.is_socks() { socks_connect(wire, target).await } else { self.http_connect(wire, target).await }
+            if self.is_socks() {
+                socks_connect(self.open().await?, target).await
+            } else {
+                self.http_connect(target).await
+            }
         };
         tunnel.await.map_err(|error| {
             let cause = match error.kind() {
@@ -155,6 +160,11 @@ impl Proxy {
 
     /// Performs the steps that do not involve the target.
     async fn open(&self) -> io::Result<Wire> {
+        let time_limit = ROUTE_TIMEOUT + self.extra_time.get().copied().unwrap_or_default();
+        timeout(time_limit, self.greet()).await.map_err(|_| io::Error::other("no answer in time"))?
+    }
+
+    async fn greet(&self) -> io::Result<Wire> {
         let mut wire = Tcp.dial(&self.address).await?;
         if !self.is_socks() {
             return Ok(wire);
@@ -175,24 +185,19 @@ impl Proxy {
     }
 
     /// The outer error is the proxy's, and the inner error is the target's.
-    async fn http_connect(&self, mut wire: Wire, target: &str) -> io::Result<Result<Wire, DialError>> {
+    async fn http_connect(&self, target: &str) -> io::Result<Result<Wire, DialError>> {
         // A member may advertise any text as its address.
         address::check(target, Purpose::Connect).map_err(io::Error::other)?;
-        let login =
-            self.login().map(|login| format!("Proxy-Authorization: Basic {}\r\n", STANDARD.encode(login.join(&b':'))));
-        let request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{}\r\n", login.unwrap_or_default());
-        wire.write_all(request.as_bytes()).await?;
-        let mut reader = BufReader::new(wire).take(HTTP_HEAD_BYTES_MAX);
-        let mut head = String::new();
-        while !head.ends_with("\n\r\n") && !head.ends_with("\n\n") {
-            if reader.read_line(&mut head).await? == 0 {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
+
+        let sends_login = self.wants_login.load(Ordering::Relaxed);
+        let (mut status, mut wire) = self.request_tunnel(target, sends_login).await?;
+        if status == 407 && !sends_login && self.user.is_some() {
+            self.wants_login.store(true, Ordering::Relaxed);
+            (status, wire) = self.request_tunnel(target, true).await?;
         }
-        let status: Option<u16> =
-            head.strip_prefix("HTTP/").and_then(|head| head.split_whitespace().nth(1)?.parse().ok());
-        match status.ok_or_else(|| io::Error::other("it is not an HTTP proxy"))? {
-            200..300 => Ok(Ok(Box::new(reader.into_inner()))),
+
+        match status {
+            200..300 => Ok(Ok(wire)),
             407 => Err(io::Error::other(BAD_LOGIN)),
             status @ (500 | 502 | 503) => {
                 Ok(Err(DialError::refused(format!("the proxy cannot connect to it: HTTP status {status}"))))
@@ -202,6 +207,26 @@ impl Proxy {
                 Err(io::Error::other(format!("it does not allow CONNECT to this address (HTTP status {status})")))
             }
         }
+    }
+
+    /// Sends CONNECT on a new connection, and returns the status of the reply with that connection.
+    async fn request_tunnel(&self, target: &str, sends_login: bool) -> io::Result<(u16, Wire)> {
+        let mut request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n");
+        if sends_login && let Some(login) = self.login() {
+            request.extend(["Proxy-Authorization: Basic ", &STANDARD.encode(login.join(&b':')), "\r\n"]);
+        }
+        let mut wire = self.open().await?;
+        wire.write_all((request + "\r\n").as_bytes()).await?;
+
+        let mut reader = BufReader::new(wire).take(HTTP_HEAD_BYTES_MAX);
+        let mut head = String::new();
+        while !head.ends_with("\n\r\n") && !head.ends_with("\n\n") {
+            if reader.read_line(&mut head).await? == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+        }
+        let status = head.strip_prefix("HTTP/").and_then(|head| head.split_whitespace().nth(1)?.parse().ok());
+        Ok((status.ok_or_else(|| io::Error::other("it is not an HTTP proxy"))?, Box::new(reader.into_inner())))
     }
 }
 

@@ -17,6 +17,7 @@ use super::read;
 use crate::engine::polled::Source;
 use crate::engine::polled::http::{Channel, GrpcCall, GrpcStatus, Protocol, Reply};
 use crate::engine::polled::limits;
+use crate::engine::polled::plain_check::PlainCheck;
 use crate::engine::polled::pulse::{IdleCall, Pulse};
 use crate::engine::polled::reading::{ListedMember, SourceError, SourceReading};
 use crate::engine::polled::track::{SourceRole, SourceSpec, is_older};
@@ -66,7 +67,14 @@ const UNKNOWN: u32 = 2;
 pub(super) const INVALID_ARGUMENT: u32 = 3;
 pub(super) const PERMISSION_DENIED: u32 = 7;
 const FAILED_PRECONDITION: u32 = 9;
+const UNIMPLEMENTED: u32 = 12;
 pub(super) const UNAUTHENTICATED: u32 = 16;
+
+/// etcd may refuse this call without a login, but any other gRPC server does not know it.
+const PLAIN_CHECK: PlainCheck = PlainCheck {
+    path: "/etcdserverpb.Maintenance/Status",
+    is_expected: |reply| reply.message().is_ok_and(|answer| !answer.is_err_and(|status| status.code == UNIMPLEMENTED)),
+};
 
 const TIMEOUT_HINT: &str = "; its --metrics-port would show whether it is waiting for a majority";
 
@@ -139,7 +147,8 @@ struct Call {
 }
 
 impl Cluster {
-    pub(super) fn new(options: EngineOptions) -> Self {
+    pub(super) fn new(mut options: EngineOptions) -> Self {
+        options.conventions.plain_check = PLAIN_CHECK;
         Self {
             options,
             login: Mutex::new(Login::Needed),
@@ -178,6 +187,7 @@ async fn log_in(channel: &mut Channel, Credentials { user, password, .. }: &Cred
         // With `hasleader`, a member without a leader refuses at once instead of waiting.
         metadata: &[("hasleader", "true")],
         token: None,
+        clearance: Some(clearance),
     };
     channel.unary(call, limits::STATE, CALL_TIMEOUT).await
 }
@@ -320,7 +330,7 @@ impl Member {
             // If the login failed, try the call without a token, because many clusters need none.
             // The login error is reported only if the call is refused too.
             let present = token.clone().unwrap_or_default();
-            let call = GrpcCall { method, message: request, metadata: &[], token: present.as_ref() };
+            let call = GrpcCall { method, message: request, token: present.as_ref(), ..GrpcCall::default() };
             let reply = channel.unary(call, limit, time_limit).await?;
             let status = reply.message()?.err();
             let wants_login =

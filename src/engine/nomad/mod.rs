@@ -18,7 +18,9 @@ use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::dial::ClientProxy;
 use super::options::Conventions;
 use super::polled::directory::Directory;
+use super::polled::http::Reply;
 use super::polled::leader_read::LeaderRead;
+use super::polled::plain_check::PlainCheck;
 use super::polled::pulse::{IdleCall, Pulse};
 use super::polled::track::TrackerConfig;
 use super::telemetry::{Endpoint, Telemetry};
@@ -30,7 +32,12 @@ use agent::{Agent, Cluster};
 pub static ENGINE: EngineDescriptor = EngineDescriptor {
     advice: |options| procedures(&NOMAD, options),
     signals: &signals::TABLE,
-    conventions: Conventions { token_header: Some("x-nomad-token"), headers: &[], role_domain: Some("nomad") },
+    conventions: Conventions {
+        token_header: Some("x-nomad-token"),
+        headers: &[],
+        role_domain: Some("nomad"),
+        plain_check: PLAIN_CHECK,
+    },
     log: Some("/v1/agent/monitor?log_level=warn&log_json=true&plain=true"),
     variables: NOMAD.variables,
     addressing: Addressing {
@@ -48,6 +55,15 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
 /// With `stale`, a server answers this by itself.
 const PULSE: IdleCall =
     IdleCall { method: Method::GET, path: "/v1/status/leader?stale=true", interval: Duration::from_secs(1) };
+
+pub(super) const PLAIN_CHECK: PlainCheck = PlainCheck { path: PULSE.path, is_expected: names_leader };
+
+/// The answer is the leader's address, which may be empty. An agent that cannot tell says why.
+fn names_leader(reply: &Reply) -> bool {
+    let text = String::from_utf8_lossy(&reply.body).to_lowercase();
+    let has_no_answer = ["no cluster leader", "no servers", "no known consul servers", "rpc error"];
+    reply.json::<String>().is_ok() || has_no_answer.iter().any(|reason| text.starts_with(reason))
+}
 
 const JOIN: &str = "{logs}. It joins only at an address that the others reach, with their gossip key, region or datacenter, CA and bootstrap_expect";
 

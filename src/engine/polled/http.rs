@@ -1,5 +1,6 @@
 //! A small client for HTTP/1.1 and gRPC calls. Every call has a time limit and a size limit, and
-//! follows no redirect.
+//! follows no redirect. Without TLS, a connection carries a secret only after it has passed the
+//! engine's [`PlainCheck`].
 
 use std::error::Error;
 use std::sync::{Arc, OnceLock};
@@ -9,6 +10,7 @@ use bytes::{Bytes, BytesMut};
 use http_body_util::{BodyExt as _, Full};
 use hyper::client::conn::{http1, http2};
 use hyper::header::{ACCEPT_ENCODING, DATE, HOST, HeaderMap, HeaderValue, USER_AGENT};
+use hyper::http::request::Builder;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::task::JoinSet;
@@ -17,6 +19,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::certificate::{CertificateStatus, ServerCertificate};
 use super::gzip;
 use super::limits::{self, ReplyLimit};
+use super::plain_check::PlainCheck;
 use super::reading::{SourceError, SourceReading};
 use super::tls::{self, ClientTls};
 use crate::engine::EngineOptions;
@@ -49,6 +52,8 @@ struct Connection {
     /// The error message to use if the connection closes before the first reply.
     if_closed: Option<&'static str>,
     has_answered: bool,
+    /// Whether it uses TLS, or has passed the engine's [`PlainCheck`].
+    may_carry_secrets: bool,
     /// Drives the connection, and closes it when it is dropped.
     _task: JoinSet<()>,
 }
@@ -108,6 +113,8 @@ pub(in crate::engine) struct GrpcCall<'a> {
     pub(in crate::engine) metadata: &'a [(&'static str, &'static str)],
     /// It is sent as the metadata `token`, if secrets may go to the address.
     pub(in crate::engine) token: Option<&'a Secret>,
+    /// The clearance with which a secret was put into `message`, if it has one.
+    pub(in crate::engine) clearance: Option<Clearance>,
 }
 
 /// The error status of a gRPC call.
@@ -218,12 +225,19 @@ impl Channel {
         self.clearance
     }
 
-    /// Returns a header value that ends with `secret`, unless secrets may not go to this address.
-    fn secret_header(&self, prefix: &str, secret: Option<&Secret>) -> Result<Option<HeaderValue>, SourceError> {
-        let (Some(secret), Some(clearance)) = (secret, self.clearance) else { return Ok(None) };
+    /// Adds a header that ends with `secret`, unless secrets may not go to this address. A request
+    /// with a secret carries its clearance as an extension.
+    fn with_secret(
+        &self,
+        request: Builder,
+        name: &str,
+        prefix: &str,
+        secret: Option<&Secret>,
+    ) -> Result<Builder, SourceError> {
+        let (Some(secret), Some(clearance)) = (secret, self.clearance) else { return Ok(request) };
         let mut value = HeaderValue::from_str(&format!("{prefix}{}", secret.reveal(clearance))).map_err(invalid)?;
         value.set_sensitive(true);
-        Ok(Some(value))
+        Ok(request.header(name, value).extension(clearance))
     }
 
     /// Makes the next call use a new connection, which a load balancer may pass to another member.
@@ -309,8 +323,11 @@ impl Channel {
     ) -> Result<Reply, SourceError> {
         let deadline = Instant::now() + span;
         let silent = SourceError::new(ConnectFailure::NoAnswer, "no response");
-        let mut open = self.take_connection(deadline, span, &silent).await?;
         let mut request = self.get_request(path, token)?;
+        let mut open = match self.connection_for(&request, span, &silent).await? {
+            Ok(open) => open,
+            Err(refusal) => return Ok(refusal),
+        };
         request.headers_mut().remove(ACCEPT_ENCODING);
         // Some servers send their headers only with the first data.
         let Ok(response) = timeout_at(deadline, open.sender.send(request)).await else { return Ok(Reply::default()) };
@@ -324,7 +341,7 @@ impl Channel {
         Ok(Reply { status: head.status, body: body.into(), ..Reply::default() })
     }
 
-    fn begin_request(&self, method: Method, path: &str) -> hyper::http::request::Builder {
+    fn begin_request(&self, method: Method, path: &str) -> Builder {
         // An ingress may compare the whole header with a host name.
         let host = authority(&self.address);
         let host = host.strip_suffix(if self.tls.is_some() { ":443" } else { ":80" }).unwrap_or(host);
@@ -336,12 +353,9 @@ impl Channel {
     }
 
     fn get_request(&self, path: &str, token: Option<&Secret>) -> Result<Request<Full<Bytes>>, SourceError> {
-        let mut request = self.begin_request(Method::GET, path).header(ACCEPT_ENCODING, "gzip");
+        let request = self.begin_request(Method::GET, path).header(ACCEPT_ENCODING, "gzip");
         let (name, prefix) = self.conventions.token_header.map_or(("authorization", "Bearer "), |name| (name, ""));
-        if let Some(value) = self.secret_header(prefix, token)? {
-            request = request.header(name, value);
-        }
-        request.body(Full::default()).map_err(invalid)
+        self.with_secret(request, name, prefix, token)?.body(Full::default()).map_err(invalid)
     }
 
     /// Calls a gRPC method that has one reply.
@@ -364,8 +378,12 @@ impl Channel {
     ) -> Result<Result<(), GrpcStatus>, SourceError> {
         let silent = SourceError::new(ConnectFailure::NoAnswer, format!("no data for {} s", time_limit.as_secs()));
         let broken = |error: hyper::Error| SourceError::new(ConnectFailure::Other, root_cause(&error));
-        let mut open = self.take_connection(Instant::now() + time_limit, time_limit, &silent).await?;
-        let sent = timeout(time_limit, open.sender.send(self.grpc_request(call)?)).await;
+        let request = self.grpc_request(call)?;
+        let mut open = match self.connection_for(&request, time_limit, &silent).await? {
+            Ok(open) => open,
+            Err(refusal) => return Ok(refusal.message()?.map(drop)),
+        };
+        let sent = timeout(time_limit, open.sender.send(request)).await;
         let (mut head, mut body) = sent.map_err(|_| silent.clone())?.map_err(broken)?.into_parts();
         let mut buffer = BytesMut::new();
         while let Some(frame) = timeout(time_limit, body.frame()).await.map_err(|_| silent.clone())? {
@@ -392,10 +410,10 @@ impl Channel {
         for (name, value) in call.metadata {
             request = request.header(*name, *value);
         }
-        if let Some(value) = self.secret_header("", call.token)? {
-            request = request.header("token", value);
+        if let Some(clearance) = call.clearance {
+            request = request.extension(clearance);
         }
-        request.body(Full::from(body)).map_err(invalid)
+        self.with_secret(request, "token", "", call.token)?.body(Full::from(body)).map_err(invalid)
     }
 
     /// Reads the server's certificate without trusting it, and sends no request.
@@ -443,17 +461,69 @@ impl Channel {
             format!("connected, but no response within {} s{}", time_limit.as_secs_f32(), self.timeout_hint),
         );
         // After any failure the connection is dropped, because it may be in the middle of a reply.
-        let mut open = self.take_connection(Instant::now() + time_limit, time_limit, &silent).await?;
+        let mut open = match self.connection_for(&request, time_limit, &silent).await? {
+            Ok(open) => open,
+            Err(refusal) => return Ok(refusal),
+        };
+        let reply = self.round_trip(&mut open, request, limit, time_limit, &silent).await?;
+
+        let is_new_connection = !std::mem::replace(&mut open.has_answered, true);
+        self.open = Some(open);
+        self.has_worked = true;
+        self.tls.iter().for_each(ClientTls::note_accepted);
+        Ok(Reply { is_new_connection, ..reply })
+    }
+
+    /// Returns a connection that may carry `request`. If the server fails the check for that with an
+    /// error status, its reply stands for the reply to `request`.
+    async fn connection_for(
+        &mut self,
+        request: &Request<Full<Bytes>>,
+        time_limit: Duration,
+        silent: &SourceError,
+    ) -> Result<Result<Connection, Reply>, SourceError> {
+        let mut open = self.take_connection(time_limit, silent).await?;
+        if open.may_carry_secrets || request.extensions().get::<Clearance>().is_none() {
+            return Ok(Ok(open));
+        }
+
+        // Each connection is checked, because a server may have restarted with TLS.
+        let check = self.conventions.plain_check;
+        let question = match self.protocol {
+            Protocol::Http1 => self.get_request(check.path, None)?,
+            Protocol::Grpc => self.grpc_request(GrpcCall { method: check.path, ..GrpcCall::default() })?,
+        };
+        let reply = self.round_trip(&mut open, question, limits::STATE, time_limit, silent).await?;
+        if !(check.is_expected)(&reply) {
+            return PlainCheck::refusal(reply).map(Err);
+        }
+
+        // Some load balancers close the connection after each reply.
+        if timeout(time_limit, open.sender.ready()).await.map_err(|_| silent.clone())?.is_err() {
+            open = self.take_connection(time_limit, silent).await?;
+        }
+        open.may_carry_secrets = true;
+        Ok(Ok(open))
+    }
+
+    async fn round_trip(
+        &self,
+        open: &mut Connection,
+        request: Request<Full<Bytes>>,
+        limit: ReplyLimit,
+        time_limit: Duration,
+        silent: &SourceError,
+    ) -> Result<Reply, SourceError> {
         // Connecting takes several round trips, so it does not use up the time of the call.
         let deadline = Instant::now() + time_limit;
         let response = timeout_at(deadline, open.sender.send(request)).await.map_err(|_| silent.clone())?;
         // A tunnel accepts the connection before it finds that the member is down.
-        let (head, mut incoming) = response.map_err(|error| self.explain(&error, &open).unreachable())?.into_parts();
+        let (head, mut incoming) = response.map_err(|error| self.explain(&error, open).unreachable())?.into_parts();
         let (status, mut headers) = (head.status, head.headers);
         let mut body = Vec::new();
         let mut turn = None;
         while let Some(frame) = timeout_at(deadline, incoming.frame()).await.map_err(|_| silent.clone())? {
-            match frame.map_err(|error| self.explain(&error, &open))?.into_data() {
+            match frame.map_err(|error| self.explain(&error, open))?.into_data() {
                 Ok(data) => {
                     limit.check_size(body.len() + data.len())?;
                     if turn.is_none() && body.len() > limits::STATE.bytes {
@@ -467,32 +537,22 @@ impl Channel {
                 Err(frame) => headers.extend(frame.into_trailers().unwrap_or_default()),
             }
         }
-        let is_new_connection = !std::mem::replace(&mut open.has_answered, true);
-        let reply = Reply {
+        Ok(Reply {
             status,
             received_bytes: body.len() as u64,
             body: gzip::decode(&mut headers, body.into(), limit)?,
             headers,
-            is_new_connection,
+            is_new_connection: false,
             certificate: open.certificate.as_ref().map(ServerCertificate::status),
-        };
-        self.open = Some(open);
-        self.has_worked = true;
-        self.tls.iter().for_each(ClientTls::note_accepted);
-        Ok(reply)
+        })
     }
 
-    async fn take_connection(
-        &mut self,
-        deadline: Instant,
-        time_limit: Duration,
-        silent: &SourceError,
-    ) -> Result<Connection, SourceError> {
+    async fn take_connection(&mut self, time_limit: Duration, silent: &SourceError) -> Result<Connection, SourceError> {
         match self.open.take().filter(|open| !open.sender.is_closed()) {
             Some(open) => Ok(open),
             None if self.is_pinned => Err(SourceError::new(ConnectFailure::Refused, "the connection was closed")),
             None => {
-                let result = self.connect(deadline, time_limit, silent).await;
+                let result = self.connect(Instant::now() + time_limit, time_limit, silent).await;
                 result.map_err(|error| if error == *silent { error } else { error.unreachable() })
             }
         }
@@ -580,7 +640,8 @@ impl Channel {
         };
         let sender = timeout_at(deadline, sender).await.map_err(|_| silent.clone())?;
         let sender = sender.map_err(|error| SourceError::new(ConnectFailure::Other, root_cause(&error)))?;
-        Ok(Connection { sender, certificate, if_closed, has_answered: false, _task: task })
+        let may_carry_secrets = self.tls.is_some();
+        Ok(Connection { sender, certificate, if_closed, has_answered: false, may_carry_secrets, _task: task })
     }
 
     fn explain(&self, error: &(dyn Error + 'static), open: &Connection) -> SourceError {
@@ -618,16 +679,18 @@ impl Sender {
         }
     }
 
-    async fn send(&mut self, request: Request<Full<Bytes>>) -> hyper::Result<Response<hyper::body::Incoming>> {
+    async fn ready(&mut self) -> hyper::Result<()> {
         match self {
-            Self::Http1(sender) => {
-                sender.ready().await?;
-                sender.send_request(request).await
-            }
-            Self::Http2(sender) => {
-                sender.ready().await?;
-                sender.send_request(request).await
-            }
+            Self::Http1(sender) => sender.ready().await,
+            Self::Http2(sender) => sender.ready().await,
+        }
+    }
+
+    async fn send(&mut self, request: Request<Full<Bytes>>) -> hyper::Result<Response<hyper::body::Incoming>> {
+        self.ready().await?;
+        match self {
+            Self::Http1(sender) => sender.send_request(request).await,
+            Self::Http2(sender) => sender.send_request(request).await,
         }
     }
 }

@@ -17,6 +17,7 @@ pub mod log_stream;
 pub(super) mod operable;
 mod outage;
 pub(super) mod page;
+pub mod plain_check;
 pub(super) mod progress;
 pub(super) mod prometheus;
 pub(super) mod pulse;

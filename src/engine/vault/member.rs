@@ -23,6 +23,8 @@ use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 use crate::util::time::ClusterDuration;
 
+pub(super) const HEALTH: &str = "/v1/sys/health";
+
 /// How long a member's report that it is active remains valid. During this time, it is assumed to
 /// be the standbys' leader.
 const CONFIRMED_FOR: Duration = Duration::from_secs(3);
@@ -48,7 +50,7 @@ impl Member {
     }
 
     async fn read_state_once(&mut self) -> Result<(MemberStatus, Reply), SourceError> {
-        let reply = self.channel.get("/v1/sys/health", TIMEOUT).await?;
+        let reply = self.channel.get(HEALTH, TIMEOUT).await?;
         let mut state =
             MemberStatus { health: json::parse(&reply.body).or_else(|_| reply.json())?, leader: Value::Null };
         self.rate_limited_at.take_if(|at| at.elapsed() > REFUSED_INTERVAL);

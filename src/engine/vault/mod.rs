@@ -14,7 +14,9 @@ use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::dial::ClientProxy;
 use super::options::Conventions;
 use super::polled::directory::Directory;
+use super::polled::http::Reply;
 use super::polled::leader_read::LeaderRead;
+use super::polled::plain_check::PlainCheck;
 use super::polled::pulse::Pulse;
 use super::polled::track::TrackerConfig;
 use super::telemetry::Telemetry;
@@ -33,6 +35,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
         token_header: Some("x-vault-token"),
         headers: &[("x-vault-request", "true")],
         role_domain: None,
+        plain_check: PlainCheck { path: member::HEALTH, is_expected: is_health },
     },
     log: Some("/v1/sys/monitor?log_level=warn&log_format=json"),
     variables: VARIABLES,
@@ -55,6 +58,11 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     unit: Some(|| Client::in_use().unit),
     ..EngineDescriptor::new("vault", "Vault", 8200, connect)
 };
+
+/// The status of this reply depends on the member's role, so only its body counts.
+fn is_health(reply: &Reply) -> bool {
+    polled::json::parse::<serde_json::Value>(&reply.body).is_ok_and(|health| health["sealed"].is_boolean())
+}
 
 const PROXY: ClientProxy =
     ClientProxy { own_variables: &["VAULT_PROXY_ADDR", "VAULT_HTTP_PROXY"], ..ClientProxy::HTTP };
