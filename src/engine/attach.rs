@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::dial::{Dialer, Kube};
-use super::native::member;
+use super::native::{kept, member};
 use crate::machine::CommandSet;
 use crate::model::signal::SignalTable;
 use crate::model::{Access, Capabilities, ConnectFailure, EngineInfo, Hosting, Limits, Pace, Supported};
@@ -110,8 +110,8 @@ pub struct AttachSpec {
     pub follow_events: bool,
     /// Whether to read the nodes' journals even if `follow_events` is off.
     pub reads_journals: bool,
-    /// Whether to mask the values of commands in events. `None` masks them if any node is on
-    /// another machine.
+    /// Whether to mask the values of commands in events. `None` masks them unless `token_file`
+    /// shows that a demo started the nodes.
     pub mask_values: Option<bool>,
     /// The syntax of commands and replies, or `None` to use that of the cluster's state machine.
     pub commands: Option<&'static dyn CommandSet>,
@@ -210,8 +210,8 @@ impl AttachSpec {
             rules: crate::session::hub::RuleChoice::None,
             follow_events: self.follow_events,
             reads_journals: self.follow_events || self.reads_journals,
-            // Behind a route, even a loopback address is on another machine.
-            mask_values: self.mask_values.or_else(|| self.route.is_routed().then_some(true)),
+            mask_values: self.mask_values,
+            demo_cluster: self.token_file.as_deref().and_then(kept::cluster_of_token),
             engine: Arc::new(self.engine.as_ref().map_or_else(EngineInfo::native, |engine| engine.info.clone())),
             commands: self.commands,
             limits: self.limits,

@@ -224,6 +224,7 @@ fn launch(server: &'static dyn LocalServer, spec: LocalSpec) -> io::Result<(Sess
         engine: Some(engine),
         access: Access::Chaos,
         client_timeout_ticks,
+        mask_values: Some(false),
         ..AttachSpec::new(Arc::new(Tcp), Vec::new())
     }
     .dialer_and_config();

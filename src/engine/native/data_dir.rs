@@ -39,6 +39,10 @@ const FAULTS_ALLOWED: u128 = 1;
 /// The name prefix of temporary data directories.
 const TEMP_DIR_PREFIX: &str = "raft-tui-";
 
+/// The file that marks a directory as temporary. It holds the directory's name, so that it does not
+/// mark a copy too.
+const TEMPORARY_MARK: &str = "temporary";
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ClusterToml {
@@ -252,6 +256,7 @@ impl DataDir {
             }
             Err(source) => return Err(ClusterError::Io { doing: "reading", path: file, source }),
         };
+        mark_if_temporary(&path, temporary.is_some()).map_err(io_error("marking", &path))?;
         if toml.nodes != nodes {
             return Err(ClusterError::NodeCountMismatch { path, found: toml.nodes, wanted: nodes });
         }
@@ -289,22 +294,44 @@ fn check_existing(path: &Path, file: &Path) -> Result<(), ClusterError> {
     Ok(())
 }
 
+/// Marks a temporary directory as such. One that the user has named is kept, even if it began as one.
+fn mark_if_temporary(path: &Path, is_temporary: bool) -> io::Result<()> {
+    let mark = path.join(TEMPORARY_MARK);
+    if is_temporary {
+        fs::write(mark, path.file_name().unwrap_or_default().as_encoded_bytes())
+    } else if path.canonicalize().is_ok_and(|path| is_marked_temporary(&path)) {
+        fs::remove_file(mark)
+    } else {
+        Ok(())
+    }
+}
+
+fn is_marked_temporary(path: &Path) -> bool {
+    let name = input::read_text(&path.join(TEMPORARY_MARK), input::SETTINGS);
+    name.is_ok_and(|name| path.file_name() == Some(name.as_ref()))
+}
+
 /// Removes the temporary directories left behind by killed consoles. Only unlocked directories of
 /// the current user are removed.
 fn remove_stale_temp_dirs(temporary: &Path) -> Option<()> {
     for entry in fs::read_dir(temporary).ok()?.flatten() {
-        let path = entry.path();
-        let name = entry.file_name();
+        let has_prefix = entry.file_name().to_string_lossy().starts_with(TEMP_DIR_PREFIX);
         let is_ours =
             entry.metadata().is_ok_and(|meta| meta.is_dir() && meta.uid() == rustix::process::geteuid().as_raw());
-        // A directory that another process is still setting up is safe from removal. That process
-        // takes the lock before it writes `cluster.toml`, so either the file is missing or the lock
-        // is held.
-        if is_ours && name.to_string_lossy().starts_with(TEMP_DIR_PREFIX) && path.join("cluster.toml").is_file() {
-            remove_if_unlocked(&path);
+        // A directory that another process is still setting up is safe from removal, because that
+        // process takes the lock before it writes the mark.
+        if has_prefix && is_ours && is_marked_temporary(&entry.path()) {
+            remove_if_unlocked(&entry.path());
         }
     }
     Some(())
+}
+
+/// Returns the id of the cluster in a directory, if it holds one.
+pub(super) fn cluster_id(path: &Path) -> Option<u128> {
+    let file = path.join("cluster.toml");
+    let toml = read(&file, &input::read_text(&file, input::SETTINGS).ok()?).ok()?;
+    u128::from_str_radix(&toml.cluster_id, 16).ok()
 }
 
 fn remove_if_unlocked(path: &Path) -> Option<()> {
@@ -353,4 +380,36 @@ fn unreadable(path: &Path, text: &str, error: &toml::de::Error) -> ClusterError 
 fn write(file: &Path, toml: &impl Serialize) -> io::Result<()> {
     let text = toml::to_string(toml).map_err(io::Error::other)?;
     durable::replace(file, durable::PRIVATE, text.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_marked_directory_that_nobody_has_used_since_is_removed() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str| root.path().join(format!("{TEMP_DIR_PREFIX}{name}"));
+        let leave_behind = |name: &str| {
+            drop(DataDir::open_at(path(name), 3, None).unwrap());
+            mark_if_temporary(&path(name), true).unwrap();
+        };
+        drop(DataDir::open_at(path("kept"), 3, None).unwrap());
+        for name in ["stale", "adopted", "moved", "locked"] {
+            leave_behind(name);
+        }
+        drop(DataDir::open_at(path("adopted"), 3, None).unwrap());
+        fs::rename(path("moved"), path("renamed")).unwrap();
+        let _running = lock(&path("locked")).unwrap();
+
+        // A child that another test is starting may hold a copy of a lock for a moment.
+        for name in ["stale", "kept", "adopted", "renamed"] {
+            lock(&path(name)).unwrap().unlock().unwrap();
+        }
+        remove_stale_temp_dirs(root.path());
+        assert!(!path("stale").exists());
+        for name in ["kept", "adopted", "renamed", "locked"] {
+            assert!(path(name).join("cluster.toml").exists(), "{name}");
+        }
+    }
 }

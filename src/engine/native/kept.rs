@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use super::data_dir::Ports;
+use super::data_dir::{self, Ports};
 use crate::raft::NodeId;
 use crate::storage::fjall::node_dir;
 use crate::storage::{StorageError, holds_a_store, lock_directory};
-use crate::util::input;
+use crate::util::{durable, input};
 
 /// The details that another console needs to attach to the cluster, displayed as a shell command.
 #[derive(Clone, Debug)]
@@ -47,6 +47,11 @@ impl AttachHint {
 
 pub(super) fn token_file(data_dir: &Path) -> PathBuf {
     data_dir.join("console.token")
+}
+
+/// Returns the id of the demo cluster that has this token file in its directory, if there is one.
+pub(in crate::engine) fn cluster_of_token(file: &Path) -> Option<u128> {
+    data_dir::cluster_id(durable::parent(&durable::link_target(file)))
 }
 
 pub(super) fn ready_file(data_dir: &Path, node: NodeId) -> PathBuf {

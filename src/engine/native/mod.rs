@@ -6,7 +6,7 @@
 pub mod data_dir;
 mod hosted;
 pub mod in_process;
-mod kept;
+pub(super) mod kept;
 pub mod member;
 mod ports;
 pub mod processes;

@@ -139,6 +139,7 @@ async fn rejoin(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), Clust
     let token_file = kept::token_file(&path);
     let tokens = Tokens::read(&token_file).map_err(|error| ClusterError::AccessDenied { reason: error.to_string() })?;
     let attach_spec = AttachSpec {
+        mask_values: Some(false),
         access: Access::Chaos,
         token: tokens.for_access(Access::Chaos).map(|holder| Arc::new(holder.token.clone())),
         ..AttachSpec::new(Arc::new(Tcp), Vec::new())

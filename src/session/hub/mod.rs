@@ -127,9 +127,11 @@ pub(crate) struct HubConfig {
     pub(crate) follow_events: bool,
     /// Whether to read the nodes' journals for events that predate the session.
     pub(crate) reads_journals: bool,
-    /// Whether to mask the values of commands in events. `None` masks them if any node is on
-    /// another machine.
+    /// Whether to mask the values of commands in events. `None` masks them unless the cluster is
+    /// `demo_cluster`.
     pub(crate) mask_values: Option<bool>,
+    /// The id of a cluster that a demo has started.
+    pub(crate) demo_cluster: Option<u128>,
     pub(crate) limits: crate::model::Limits,
     pub(crate) signals: &'static SignalTable,
     /// The file with the readings of earlier runs. A session that reads journals also writes it.

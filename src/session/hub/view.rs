@@ -14,7 +14,6 @@ use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterView, NodeView, Operation, OperationId, PastForecast, RunState, SafetyView,
     SessionView,
 };
-use crate::transport::address::is_loopback;
 
 /// The view is published at least this often, so that the displayed ages keep advancing.
 const VIEW_AGE_MAX: Duration = Duration::from_millis(500);
@@ -106,10 +105,8 @@ impl Hub {
     }
 
     pub(super) fn masks_values(&self) -> bool {
-        let found = self.nodes.all().iter().map(|node| node.address.as_str());
-        let mut addresses = self.nodes.listed().iter().map(String::as_str).chain(found);
-        self.capabilities.clients.is_yes()
-            && self.config.mask_values.unwrap_or_else(|| addresses.any(|address| !is_loopback(address)))
+        let is_demo = self.nodes.cluster().is_some_and(|(id, _)| Some(*id) == self.config.demo_cluster);
+        self.capabilities.clients.is_yes() && self.config.mask_values.unwrap_or(!is_demo)
     }
 
     fn build_view(&mut self) -> ClusterView {

@@ -272,8 +272,9 @@ async fn foreign_node_and_duplicate_leaders_raise_alarms() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn mask_values_option_replaces_values_with_their_size_in_applied_events() {
-    for (mask_values, expected) in [(Some(true), "SET a ‹1 byte›"), (None, "SET a 1")] {
+async fn values_in_applied_events_are_masked_even_on_loopback_unless_that_is_turned_off() {
+    for (mask_values, expected) in [(Some(true), "SET a ‹1 byte›"), (None, "SET a ‹1 byte›"), (Some(false), "SET a 1")]
+    {
         let node = ScriptedNode::new().await;
         let addresses = [node.address().to_string()];
         let (welcome, view) = node_fixture(1, &addresses, true);
@@ -281,7 +282,7 @@ async fn mask_values_option_replaces_values_with_their_size_in_applied_events() 
         let spec = AttachSpec { mask_values, ..AttachSpec::new(Arc::new(Tcp), addresses.to_vec()) };
         let (session, _guard) = attach(spec).await.expect("attaching should succeed");
         let mut channels = session.open_channels();
-        assert_eq!(session.view.borrow().session.values_masked, mask_values.is_some());
+        assert_eq!(session.view.borrow().session.values_masked, mask_values != Some(false));
         let command = loop {
             let observation = with_timeout(channels.observations.recv()).await.expect("the session should be open");
             let Observation::Event(event) = observation else { continue };

@@ -154,9 +154,9 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
     };
     let submit = |line: &str| program(&["submit", line, "--endpoints", &address]);
     let has_secret = |text: &str| text.contains("hunter2") || text.contains("battery");
-    let arguments = ["attach", &address, "--ascii", "--mask-values"];
+    let arguments = ["attach", &address, "--ascii"];
     let mut masked = Terminal::start(160, 50, &arguments);
-    let mut unmasked = Terminal::start(160, 50, &["attach", &address]);
+    let mut unmasked = Terminal::start(160, 50, &["attach", &address, "--mask-values=false"]);
     masked.until_shown("values masked");
     unmasked.until_shown("1 of 1 up");
     unmasked.press("E");
@@ -165,7 +165,7 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
         let watches = [
             vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=true"],
             vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values", "--jsonl"],
-            vec!["watch", "--for", "20s", "--endpoints", &address],
+            vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=false"],
         ];
         let watches = watches.map(|arguments| scope.spawn(move || program(&arguments)));
         // Repeat the writes, because the `watch` processes may not have connected yet.

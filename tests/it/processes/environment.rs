@@ -356,6 +356,7 @@ fn leftover_cluster_dir(temporary: &Path, name: &str) -> File {
     let temp = temporary.join(name);
     fs::create_dir_all(temp.join("n1")).expect("the directory should be created");
     fs::write(temp.join("cluster.toml"), "format = 1\n").expect("the file should be writable");
+    fs::write(temp.join("temporary"), name).expect("the file should be writable");
     fs::write(temp.join("n1/lock"), "").expect("the file should be writable");
     File::create(temp.join("lock")).expect("the file should be created")
 }

@@ -147,7 +147,8 @@ fn with_processes() {
 #[ignore = "real time"]
 fn attached() {
     let nodes = Nodes::start(5, true);
-    let mut terminal = start(&["attach", &nodes.address(1), "--token-file", &nodes.token("chaos")]);
+    let mut terminal =
+        start(&["attach", &nodes.address(1), "--token-file", &nodes.token("chaos"), "--mask-values=false"]);
     terminal.until_shown("5 of 5 up");
     terminal.press(":arm drill 15m the tutorial\r");
     terminal.until_shown("DRILL");

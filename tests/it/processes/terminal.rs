@@ -319,7 +319,7 @@ const HOSTILE: [&str; 14] = [
 #[ignore = "real time"]
 fn hostile_keys_and_values_are_shown_as_escapes() {
     let nodes = Nodes::start(1, false);
-    let mut terminal = Terminal::start(160, 50, &["attach", &nodes.address(1)]);
+    let mut terminal = Terminal::start(160, 50, &["attach", &nodes.address(1), "--mask-values=false"]);
     terminal.until_shown("1 of 1 up");
     terminal.press("E");
     let program = |arguments: &[&str]| {
