@@ -23,6 +23,7 @@ use crate::session::{Guard, Session};
 use crate::tui::keymap::Keymap;
 use crate::tui::theme::Depth;
 use crate::tui::{self, TuiOptions};
+use crate::util::output;
 use crate::util::text::sanitize_str;
 
 /// How long nodes may take to close their stores after the user quits.
@@ -266,6 +267,10 @@ impl FrontendArguments {
             }
             telemetry::install_panic_hook(log_file, tui::restore);
             if let Some(options) = screen {
+                // The dashboard would hide the message about an earlier recording.
+                if let Some(file) = self.record.as_ref().filter(|file| !output::is_stream(file)) {
+                    output::create(file).with_context(|| format!("writing {}", file.display()))?;
+                }
                 return show(options, session, guard).await;
             }
             let form =

@@ -554,8 +554,7 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
     }
     // With --processes, each node writes its own trace.
     let local = arguments.trace.as_deref().filter(|_| !arguments.processes);
-    let trace = local.map(|file| TraceFile::open(file, arguments.trace_messages)).transpose()?;
-    let begin_trace = trace.as_ref().map(TraceFile::start_signal);
+    let trace = local.map(|file| TraceFile::new(file, arguments.trace_messages));
     let spec = if arguments.show.has_dashboard() { arguments.demo_spec() } else { arguments.spec() };
     let spec = Spec { trace: trace.as_ref().map(TraceFile::sink), ..spec };
     let data_dir = arguments.data_dir.as_deref();
@@ -564,12 +563,12 @@ fn run(arguments: &Arguments) -> anyhow::Result<Exit> {
         show.scenes = scene::find(names)?;
         show.notes.clone_from(&arguments.notes);
     }
-    let finish = move || trace.map(TraceFile::finish);
+    let finish = || trace.as_ref().map(TraceFile::finish);
     if !arguments.processes {
         let start = async {
             let started = native::start(spec)?;
-            if let Some(trace) = begin_trace {
-                trace.begin();
+            if let Some(trace) = &trace {
+                trace.begin()?;
             }
             Ok(started)
         };

@@ -1,7 +1,7 @@
 //! Validates the file paths on the command line before a command starts.
 //!
 //! An output path must be writable, and must differ from all other input and output paths. It may
-//! overwrite only an earlier output of the same kind. A test fails if a new path argument is
+//! take the place only of an earlier output of the same kind. A test fails if a new path argument is
 //! missing from `PATHS`.
 
 use std::fs::File;
@@ -61,7 +61,7 @@ const PATHS: &[(&str, &str, PathRole)] = &[
     ("sim", "trace", Output(TRACE)),
     ("sim", "history", Output(HISTORY)),
     ("load", "history", Output(HISTORY)),
-    // A signature identifies an earlier output as safe to overwrite. `snapshot save` needs none,
+    // A signature identifies an earlier output as safe to move aside. `snapshot save` needs none,
     // because it overwrites a file only with `--force`.
     ("snapshot save", "file", Output(&[])),
     ("snapshot inspect", "file", Input),
@@ -213,7 +213,7 @@ pub(super) fn resolved(path: &Path) -> PathBuf {
 /// Checks that `path` can be written safely. An existing file must be empty or match `signature`,
 /// which shows that it is earlier output of the same kind.
 pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
-    if output::is_stream(path) || path == Path::new("/dev/stderr") {
+    if output::is_stream(path) {
         return Ok(());
     }
     if path.is_dir() || path.as_os_str().as_encoded_bytes().ends_with(b"/") {
@@ -225,9 +225,10 @@ pub(super) fn check_file(path: &Path, signature: Signature) -> io::Result<()> {
         let message = format!("the directory {} does not exist; create it first", directory.display());
         return Err(io::Error::new(io::ErrorKind::NotFound, message));
     }
-    // Creating a file requires a writable directory. So does replacing a recording, because it is
-    // written to a temporary file and then renamed.
-    if !path.exists() || signature == RECORDING {
+    // Creating a file requires a writable directory. So does moving an earlier output aside, and
+    // saving a recording, which is written to a temporary file and then renamed.
+    let is_moved = !signature.is_empty() && path.metadata().is_ok_and(|meta| meta.len() > 0);
+    if !path.exists() || is_moved || signature == RECORDING {
         durable::check_directory(directory)?;
     }
     if !path.try_exists()? {

@@ -8,12 +8,10 @@ use std::fmt::{self, Write as _};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::fd::AsFd as _;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 
-use rustix::process::{Pid, geteuid, test_kill_process};
 use tracing::field::{Field, Visit};
 use tracing::{Event, Level, Subscriber};
 use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
@@ -162,11 +160,9 @@ impl Telemetry {
         // The log may contain client values, so only its owner may read it.
         let mut options = OpenOptions::new();
         options.create(true).append(true).mode(0o600);
-        if file == default_file(None) {
-            // The log has a predictable name in the shared temporary directory. Another user could
-            // plant a symbolic link there, so do not follow links.
-            options.custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed());
-            remove_stale_logs(&durable::temp_dir());
+        if is_temporary(file) {
+            // The name is predictable, so another user could plant a file or a link there.
+            options.create_new(true);
         }
         // Duplicate standard error instead of opening `/dev/stderr`. Under systemd, it is a socket,
         // which cannot be opened by path.
@@ -189,10 +185,12 @@ impl Telemetry {
         let Self { sink, guard, .. } = self;
         drop(guard);
         let is_open = matches!(&*sink.lock(), Sink::File(_));
-        if is_open && succeeded {
-            // Remove the default temporary log. Ignore errors, because it does not exist if logs
-            // went to another file.
-            let _ = std::fs::remove_file(default_file(None));
+        if let Some(file) = TEMPORARY_FILE.get()
+            && is_open
+            && succeeded
+        {
+            // A log that is left behind does no harm.
+            let _ = std::fs::remove_file(file);
         }
     }
 }
@@ -220,44 +218,28 @@ pub(crate) fn parse_level(text: &str) -> Result<Targets, TelemetryError> {
 pub(crate) fn default_file(data_dir: Option<&Path>) -> PathBuf {
     match data_dir {
         Some(dir) => dir.join(DEFAULT_NAME),
-        None => temporary_file(&durable::temp_dir(), geteuid().as_raw()),
+        None => TEMPORARY_FILE.get_or_init(|| unused_file(&durable::temp_dir())).clone(),
     }
 }
 
-/// Returns the path `raft-tui-PID.log`, or `raft-tui-PID-UID.log` if another user owns the former.
-fn temporary_file(directory: &Path, uid: u32) -> PathBuf {
+/// The temporary log, if this run has one.
+static TEMPORARY_FILE: OnceLock<PathBuf> = OnceLock::new();
+
+fn is_temporary(file: &Path) -> bool {
+    TEMPORARY_FILE.get().is_some_and(|temporary| temporary == file)
+}
+
+/// Returns `raft-tui-PID.log`, with a number added if that exists. It may be the log of a failed run.
+fn unused_file(directory: &Path) -> PathBuf {
     let pid = std::process::id();
-    let path = directory.join(format!("raft-tui-{pid}.log"));
-    let is_taken = path.symlink_metadata().is_ok_and(|metadata| metadata.uid() != uid);
-    if is_taken { directory.join(format!("raft-tui-{pid}-{uid}.log")) } else { path }
-}
-
-/// Extracts the process ID from a file name that [`temporary_file`] generated. Returns `None` for
-/// any other name.
-fn pid_of_temporary_file(name: &str, uid: u32) -> Option<i32> {
-    let stem = name.strip_prefix("raft-tui-")?.strip_suffix(".log")?;
-    stem.strip_suffix(&format!("-{uid}")).unwrap_or(stem).parse().ok()
-}
-
-/// How long the temporary log of a failed run is kept.
-const RETENTION: Duration = Duration::from_hours(24);
-
-/// Removes this user's temporary logs that are older than `RETENTION`, unless the process that
-/// wrote them is still running.
-pub(crate) fn remove_stale_logs(dir: &Path) {
-    for entry in std::fs::read_dir(dir).into_iter().flatten().flatten() {
-        let name = entry.file_name();
-        let id = name.to_str().and_then(|name| pid_of_temporary_file(name, geteuid().as_raw()));
-        let Some(id) = id.and_then(Pid::from_raw) else { continue };
-        let is_old = entry.metadata().is_ok_and(|meta| {
-            let age = meta.modified().ok().and_then(|at| at.elapsed().ok());
-            meta.is_file() && meta.uid() == geteuid().as_raw() && age > Some(RETENTION)
-        });
-        if is_old && test_kill_process(id).is_err() {
-            // Cleanup is best-effort.
-            let _ = std::fs::remove_file(entry.path());
+    let mut path = directory.join(format!("raft-tui-{pid}.log"));
+    for number in 2.. {
+        if path.symlink_metadata().is_err() {
+            break;
         }
+        path = directory.join(format!("raft-tui-{pid}-{number}.log"));
     }
+    path
 }
 
 /// Installs a hook that logs panics. Must be called on the dashboard's thread.
@@ -362,19 +344,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn log_cleanup_matches_only_temporary_log_names() {
-        let names = ["raft-tui-42.log", "raft-tui-42-1000.log", "raft-tui-2026-12-01.log", "raft-tui-42-saved.log"];
-        assert_eq!(names.map(|name| pid_of_temporary_file(name, 1000)), [Some(42), Some(42), None, None]);
-    }
-
-    #[test]
-    fn temporary_log_gets_new_path_if_another_user_owns_the_default() {
+    fn temporary_log_never_takes_an_existing_file() {
         let directory = tempfile::tempdir().unwrap();
-        let uid = geteuid().as_raw();
-        let leftover = temporary_file(directory.path(), uid);
-        assert_eq!(leftover, directory.path().join(format!("raft-tui-{}.log", std::process::id())));
-        std::fs::write(&leftover, "").unwrap();
-        assert_eq!(temporary_file(directory.path(), uid), leftover);
-        assert!(!temporary_file(directory.path(), uid + 1).exists());
+        let earlier = unused_file(directory.path());
+        assert_eq!(earlier, directory.path().join(format!("raft-tui-{}.log", std::process::id())));
+        std::fs::write(&earlier, "").unwrap();
+        assert!(!unused_file(directory.path()).exists());
     }
 }

@@ -134,14 +134,16 @@ impl Recording {
         self.blocks.iter().try_for_each(|block| out.write_all(&block.to_bytes()))
     }
 
-    /// Saves the recording to a file that only its owner can read, replacing any existing file.
+    /// Saves the recording to a file that only its owner can read.
     pub(crate) fn save(&self, path: &Path) -> Result<(), RecordingError> {
         let write = || {
             if output::is_stream(path) {
                 return self.write_to(&mut output::create(path)?);
             }
-            let mut file = durable::NewFile::new(&durable::link_target(path), durable::PRIVATE)?;
+            let target = durable::link_target(path);
+            let mut file = durable::NewFile::new(&target, durable::PRIVATE)?;
             self.write_to(&mut file)?;
+            output::make_way(&target)?;
             file.publish(true)
         };
         write().map_err(RecordingError::io(path))

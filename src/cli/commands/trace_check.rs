@@ -13,6 +13,7 @@ use clap::{Args, Subcommand};
 use crate::check::traces::TraceChecker;
 use crate::cli::Exit;
 use crate::util::input::{self, TRACE_LINE};
+use crate::util::output;
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
@@ -42,6 +43,7 @@ pub enum TraceCommand {
 /// Splits a trace path into its base path and its start number. A node writes `run.n1` on its first
 /// start (1), and `run.n1.2` on its second (2).
 fn split_start_number(path: &Path) -> (PathBuf, u64) {
+    let path = &if output::is_moved_aside(path) { path.with_extension("") } else { path.to_owned() };
     let number = path.extension().and_then(OsStr::to_str).and_then(|ending| ending.parse().ok());
     number.map_or_else(|| (path.to_owned(), 1), |number| (path.with_extension(""), number))
 }
@@ -61,6 +63,13 @@ pub(in crate::cli) fn files(paths: &[PathBuf]) -> anyhow::Result<Vec<PathBuf>> {
             if path.is_file() && !path.file_name().is_some_and(crate::util::durable::is_junk_file) {
                 files.push(path);
             }
+        }
+    }
+
+    // Traces of different runs would contradict each other.
+    if !files.iter().all(|path| output::is_moved_aside(path)) {
+        for earlier in files.extract_if(.., |path| output::is_moved_aside(path)) {
+            crate::cli::stdio::report(&format!("skipped {}, which is from an earlier run", earlier.display()));
         }
     }
     files.sort_by_cached_key(|path| split_start_number(path));

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::cli::telemetry::{DEFAULT_LEVEL, Telemetry, TelemetryError, default_file, parse_level, remove_stale_logs};
+use crate::cli::telemetry::{DEFAULT_LEVEL, Telemetry, TelemetryError, default_file, parse_level};
 use crate::util::text::is_safe;
 
 #[test]
@@ -52,26 +52,4 @@ fn log_lines_are_sanitized_and_buffered_until_open() {
     assert!(text.lines().all(is_safe));
     let mode = std::fs::metadata(&file).expect("the file should exist").permissions().mode();
     assert_eq!(mode & 0o777, 0o600, "the log should be private");
-}
-
-#[test]
-fn cleanup_removes_only_old_logs_of_exited_processes() {
-    let dir = tempfile::tempdir().expect("the temporary directory should be created");
-    let mut ended = std::process::Command::new("true").spawn().expect("startup should succeed");
-    let gone = ended.id();
-    ended.wait().expect("shutdown should complete");
-    let left = |id: u32, hours: u64| {
-        let path = dir.path().join(format!("raft-tui-{id}.log"));
-        let file = std::fs::File::create(&path).expect("the file should be created");
-        let old = std::time::SystemTime::now() - std::time::Duration::from_hours(hours);
-        file.set_modified(old).expect("the modification time should be set");
-        path
-    };
-    let runs = left(std::process::id(), 30);
-    let fresh = left(gone, 20);
-    remove_stale_logs(dir.path());
-    assert!(runs.exists() && fresh.exists());
-    let old = left(gone, 30);
-    remove_stale_logs(dir.path());
-    assert!(runs.exists() && !old.exists());
 }

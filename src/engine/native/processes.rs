@@ -36,8 +36,8 @@ use crate::session::{ClusterError, Guard, NODES_MAX, Session};
 use crate::storage::fjall::node_dir;
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::{BoxFuture, Tcp};
-use crate::util::durable;
 use crate::util::time::RealTime;
+use crate::util::{durable, output};
 
 /// The capabilities of a cluster of child processes, whose pace is fixed at startup.
 pub const CAPABILITIES: Capabilities = Capabilities {
@@ -108,6 +108,9 @@ pub(crate) async fn start(spec: ProcessSpec) -> Result<(Session, Guard, AttachHi
         Err(ClusterError::StillRunning { .. }) if spec.keep => return Box::pin(rejoin(spec)).await,
         opened => opened?.ok_or(ClusterError::MemoryProcesses)?,
     };
+    if let Some(file) = &spec.trace {
+        make_way_for_traces(file).map_err(io_error("moving the earlier traces of", file))?;
+    }
     let token = Token::random();
     let token_file = kept::token_file(&data_dir.path);
     write_private(&token_file, &format!("{} console {}\n", Access::Chaos, token.to_hex()))?;
@@ -169,6 +172,20 @@ pub fn trace_file(file: &Path, node: NodeId, incarnation: u32) -> PathBuf {
         name.push(format!(".{incarnation}"));
     }
     name.into()
+}
+
+/// Moves all traces of an earlier run aside. That of a restart would otherwise pass for one of this
+/// run, and the nodes cannot tell the user what they have moved.
+fn make_way_for_traces(file: &Path) -> std::io::Result<()> {
+    let prefix = format!("{}.n", file.file_name().unwrap_or_default().display());
+    for entry in fs::read_dir(durable::parent(file))? {
+        let name = entry?.file_name();
+        let Some(numbers) = name.to_str().and_then(|name| name.strip_prefix(&prefix)) else { continue };
+        if numbers.split('.').all(|number| number.trim_start_matches("run").parse::<u64>().is_ok()) {
+            output::make_way(&file.with_file_name(name))?;
+        }
+    }
+    Ok(())
 }
 
 fn io_error<'a>(doing: &'static str, path: &'a Path) -> impl FnOnce(std::io::Error) -> ClusterError + 'a {

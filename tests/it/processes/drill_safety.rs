@@ -100,8 +100,8 @@ fn dry_run_injects_nothing_and_failed_undo_can_be_repaired() {
     set_undo("false");
     staging.expect(&armed, 7, &["WARNING: ", "drill undo --context staging"]);
     let report = fs::read(staging.0.path("out/drill.json")).expect("the report should exist");
-    staging.expect(&armed, 77, &["earlier report in out is kept"]);
-    assert_eq!(fs::read(staging.0.path("out/drill.json")).ok(), Some(report));
+    staging.expect(&armed, 77, &["to out/drill.json.~1~"]);
+    assert_eq!(fs::read(staging.0.path("out/drill.json.~1~")).ok(), Some(report));
     set_undo("touch");
     staging.expect("drill undo --context staging", 0, &["is undone"]);
 }

@@ -15,7 +15,7 @@ use crate::cli::paths::{self, Signature};
 use crate::drill::SuiteReport;
 use crate::drill::report::{html, junit, markdown};
 use crate::recording::Recording;
-use crate::util::durable;
+use crate::util::{durable, output};
 
 /// The files of a report, each with text by which it is recognized.
 const FILES: [(&str, Signature); 4] = [
@@ -50,10 +50,6 @@ pub(super) fn check_files(directory: &Path) -> anyhow::Result<()> {
     FILES.into_iter().try_for_each(|(name, signature)| check(&directory.join(name), signature))
 }
 
-pub(super) fn exist(directory: &Path) -> bool {
-    FILES.iter().any(|(name, _)| directory.join(name).exists())
-}
-
 fn check(path: &Path, signature: Signature) -> anyhow::Result<()> {
     paths::check_file(path, signature).with_context(|| format!("cannot write {}", path.display()))
 }
@@ -73,10 +69,14 @@ pub(super) fn write_files(dir: &Path, suite: &SuiteReport) -> anyhow::Result<()>
         ("junit.xml", junit::document(suite)),
     ] {
         let path = dir.join(name);
-        let new = dir.join(format!(".{name}.new"));
-        let written =
-            fs::write(&new, text).and_then(|()| follow_umask(&new, 0o666)).and_then(|()| fs::rename(&new, &path));
-        written.with_context(|| format!("writing {}", path.display()))?;
+        let write = || {
+            let new = dir.join(format!(".{name}.new"));
+            fs::write(&new, text)?;
+            follow_umask(&new, 0o666)?;
+            output::make_way(&path)?;
+            fs::rename(&new, &path)
+        };
+        write().with_context(|| format!("writing {}", path.display()))?;
     }
     Ok(())
 }

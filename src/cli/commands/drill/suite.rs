@@ -2,7 +2,6 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::{self, IsTerminal as _, Write};
-use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -34,13 +33,11 @@ struct Suite<'a> {
     arguments: &'a RunArguments,
     drills: Vec<Drill>,
     left_out: Vec<String>,
-    has_earlier_report: bool,
 }
 
 impl<'a> Suite<'a> {
     fn load(arguments: &'a RunArguments) -> anyhow::Result<Self> {
-        let has_earlier_report = arguments.report.as_deref().is_some_and(reports::exist);
-        let mut suite = Self { arguments, drills: Vec::new(), left_out: Vec::new(), has_earlier_report };
+        let mut suite = Self { arguments, drills: Vec::new(), left_out: Vec::new() };
         for what in &arguments.what {
             let mut drills = find(what)?;
             if what == catalog::HOOKS_SUITE && arguments.uses_existing_cluster() {
@@ -62,15 +59,6 @@ impl<'a> Suite<'a> {
             left_out: self.left_out.clone(),
             ..SuiteReport::new(self.arguments.what.join(", "), drills).with_skipped(not_run)
         }
-    }
-
-    /// Returns the directory for the files of these drills. A run that has injected no fault never
-    /// replaces an earlier report.
-    fn directory(&self, drills: &[DrillReport]) -> Option<&Path> {
-        if self.has_earlier_report && !drills.iter().any(|drill| drill.has_injected) {
-            return None;
-        }
-        self.arguments.report.as_deref()
     }
 }
 
@@ -118,11 +106,9 @@ pub(super) fn run_all(
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&suite)?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(&suite)?)?,
     }
-    if let Some(dir) = planned.directory(&suite.drills) {
+    if let Some(dir) = &arguments.report {
         write_files(dir, &suite)?;
         writeln!(err, "report: {}", dir.join("drill.html").display())?;
-    } else if let Some(dir) = &arguments.report {
-        writeln!(err, "no fault was injected, so the earlier report in {} is kept", dir.display())?;
     }
     Ok(suite.verdict.into())
 }
@@ -159,7 +145,7 @@ async fn run_each(
         let save = |partial: DrillReport| {
             let report = suite.report([&reports[..], &[partial]].concat(), names_from(reports.len() + 1));
             // Errors are ignored for partial reports. Writing the final report will surface them.
-            let _ = suite.directory(&report.drills).map(|directory| write_files(directory, &report));
+            let _ = arguments.report.as_ref().map(|directory| write_files(directory, &report));
         };
         let report = match run_one(drill, run, suite, &reports, &save, err, end).await {
             Ok(report) => report,
@@ -267,7 +253,7 @@ async fn run_one(
         report.verdict = DrillVerdict::Violated;
         report.reason = String::from("a node stopped because of a safety violation");
     }
-    if let Some((dir, recorder)) = suite.directory(std::slice::from_ref(&report)).zip(recorder) {
+    if let Some((dir, recorder)) = arguments.report.as_ref().zip(recorder) {
         let file = recording_name(drill, earlier);
         let recording = lock(&recorder).recording();
         report.notes.extend(lock(&recorder).truncation_note());

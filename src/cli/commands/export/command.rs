@@ -89,7 +89,9 @@ fn write(file: &Path, text: &str, out: &mut dyn Write) -> anyhow::Result<()> {
     if output::is_stdout(file) {
         return Ok(Printer::Stdout.write_all(text.as_bytes())?);
     }
-    std::fs::write(file, text).with_context(|| format!("writing {}", file.display()))?;
+    output::create(file)
+        .and_then(|mut file| file.write_all(text.as_bytes()))
+        .with_context(|| format!("writing {}", file.display()))?;
     writeln!(out, "{}: {}", file.display(), size(text.len() as u64))?;
     Ok(())
 }

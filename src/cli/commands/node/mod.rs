@@ -92,7 +92,7 @@ fn serve(mut settings: Settings, arguments: &NodeArguments) -> anyhow::Result<Ex
     let is_first_run = previous.is_none();
     let Settings { mut node, log_file, log_level, trace, trace_messages, ready_file } = settings;
     let telemetry = Telemetry::start(&log_level)?;
-    let trace = trace.as_deref().map(|file| TraceFile::open(file, trace_messages)).transpose()?;
+    let trace = trace.as_deref().map(|file| TraceFile::new(file, trace_messages));
     node.trace = trace.as_ref().map(TraceFile::sink);
     let runtime = runtime()?;
     let exit = runtime.block_on(async {
@@ -120,7 +120,7 @@ fn serve(mut settings: Settings, arguments: &NodeArguments) -> anyhow::Result<Ex
         };
         let (host, monitoring) = start_monitoring(started?).await?;
         if let Some(trace) = &trace {
-            trace.start_signal().begin();
+            trace.begin()?;
         }
         if is_first_run {
             telemetry.open(&log_file)?;
@@ -162,7 +162,7 @@ fn serve(mut settings: Settings, arguments: &NodeArguments) -> anyhow::Result<Ex
         })
     });
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
-    let exit = match (trace.map(TraceFile::finish), exit) {
+    let exit = match (trace.as_ref().map(TraceFile::finish), exit) {
         (Some(Err(error)), Ok(Exit::Success)) => Err(error),
         (Some(_) | None, exit) => exit,
     };

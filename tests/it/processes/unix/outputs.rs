@@ -6,6 +6,7 @@ use raft_tui::cli::{Arguments, paths};
 
 use super::{NODE, with_recording};
 use crate::support::shell::Shell;
+use crate::support::terminal::Terminal;
 
 /// Rows of (command, expected prefix of the output file). In the command, `@` stands for the output
 /// file.
@@ -55,6 +56,54 @@ fn output_can_be_stdout_fifo_symlink_or_previous_output() {
         &["--data-dir 'new data'"],
     );
     shell.ok("cd 'new data'; raft-tui recover -d . --as-only-member --yes; test -d '../new data.recovered'");
+}
+
+#[test]
+fn earlier_output_is_moved_aside_under_a_printed_name() {
+    let shell = with_recording();
+    for (command, start) in OUTPUTS.iter().filter(|(command, _)| !command.starts_with("snapshot")) {
+        let line = format!("raft-tui {}", command.replace('@', "out"));
+        let first = shell.expect(&format!("rm -f out*; : > out; {line}"), 0, &[]);
+        assert!(!first.text.contains("moved"), "an empty file is worth nothing: {first:?}");
+        for aside in ["out.~1~", "out.~2~"] {
+            shell.ok("echo mark >> out; chmod 600 out; cp out before");
+            shell.expect(&line, 0, &[&format!("moved the earlier out to {aside}")]);
+            assert_eq!(shell.read(aside), shell.read("before"), "{command}");
+            assert!(shell.read("out").starts_with(start) && !shell.read("out").ends_with("mark\n"), "{command}");
+            assert!(shell.ok("ls -l out").starts_with("-rw-------"), "{command}");
+        }
+    }
+
+    // A command that fails before it writes moves nothing.
+    shell.ok("rm out*; cp run.rtd out; cp trace out.trace");
+    shell.expect("raft-tui replay missing.rtd --save out", 74, &[]);
+    shell.expect("raft-tui -d run.rtd/data --trace out.trace", 73, &[]);
+    assert_eq!(shell.ok("ls out*"), "out\nout.trace\n");
+}
+
+#[test]
+#[ignore = "real time"]
+fn traces_reports_and_recordings_of_an_earlier_run_are_kept_apart() {
+    let shell = Shell::new();
+    let demo = "raft-tui --processes -n 1 --pace real --trace traces/run";
+    shell.ok(&format!("mkdir traces; printf 'wait leader\ncrash n1\nrestart n1\nwait leader\n' | {demo}"));
+    shell.expect(&format!("{demo} <<< 'wait leader'"), 0, &["to traces/run.n1.~1~", "to traces/run.n1.2.~1~"]);
+    shell.expect("raft-tui trace check traces", 0, &["1 elections", "skipped traces/run.n1.~1~"]);
+    shell.expect("raft-tui trace check traces/*~", 0, &["2 elections"]);
+
+    let drill = "raft-tui drill run kill-leader --simulated -n 3 --report out --seed";
+    shell.ok(&format!("{drill} 1; cp -R out first; {drill} 2"));
+    shell.ok("for file in $(ls first); do cmp first/$file out/$file.~1~; test -s out/$file; done; ! ls out/*~2~");
+
+    let recording = shell.path("out/kill-the-leader.rtd");
+    let before = shell.read("out/kill-the-leader.rtd");
+    let mut terminal = Terminal::start(120, 40, &["--memory", "--record", &recording.display().to_string()]);
+    terminal.until_shown("n1");
+    terminal.press("q");
+    assert!(terminal.wait().success());
+    terminal.until("the name is printed", |screen| screen.replace('\n', "").contains("kill-the-leader.rtd.~2~"));
+    assert_eq!(shell.read("out/kill-the-leader.rtd.~2~"), before);
+    shell.ok("raft-tui replay out/kill-the-leader.rtd; raft-tui replay out/kill-the-leader.rtd.~2~");
 }
 
 #[test]
