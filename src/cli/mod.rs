@@ -46,7 +46,8 @@ use crate::engine::native;
 use crate::engine::native::{Disks, ProcessSpec, Spec};
 use crate::model::{ElectionRules, Pace, values};
 use crate::server::Timing;
-use crate::util::text::{sanitize_str, without_login};
+use crate::util::redact::without_login;
+use crate::util::text::sanitize_str;
 use commands::{
     attach, certs, config, core, drill, export, journal, logs, node, replay, scene, sim, theme, token, trace_check,
 };

@@ -1,19 +1,13 @@
 //! Turns an entry into plain text that can be shown: without tokens, and without clients' keys.
 
-use super::entry::{Entry, first_word};
+use super::entry::Entry;
 use super::fields::{self, Fields, Role};
-use crate::util::text::{is_safe, without_login};
+use crate::util::redact::{self, HIDDEN, is_uuid};
+use crate::util::text::is_safe;
 
 /// The length limit for a quoted line, in bytes.
 const QUOTE_MAX: usize = 600;
 
-const HIDDEN: &str = "(hidden)";
-
-/// A field or a word whose name ends in one of these is followed by a secret.
-const SECRET_NAMES: [&str; 9] =
-    ["token", "secret", "secretid", "secret_id", "password", "passwd", "authorization", "_key", "-key"];
-/// The starts of Vault's tokens, JWTs, the tokens of k3s and Swarm, and the seeds of NATS.
-const TOKEN_STARTS: [&str; 11] = ["hvs.", "hvb.", "hvr.", "s.", "b.", "eyJ", "K10", "SWMTKN", "SUA", "SAA", "SOA"];
 /// The fields that name a client's data.
 const DATA_NAMES: [&str; 5] = ["key", "range_end", "value", "lease_id", "request_path"];
 
@@ -88,74 +82,24 @@ fn clean(text: &str) -> String {
     if !text.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
         text = text.replace(|c: char| c.is_control() || !is_safe(c.encode_utf8(&mut [0; 4])), " ");
     }
-    let lower = text.to_ascii_lowercase();
-    // The tokens of Nomad and Consul are UUIDs, as are the IDs of their servers.
-    let hides_uuids = ["token", "secret", "acl"].iter().any(|word| lower.contains(word));
+    let text = redact::secrets_and(text.trim(), &DATA_NAMES);
+
     let mut cleaned = String::with_capacity(text.len());
-    let mut rest = text.trim();
+    let mut rest = text.as_str();
     while !rest.is_empty() {
-        let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-        let length = rest.find(|c| !is_part(c)).unwrap_or(rest.len());
-        if rest.starts_with("://") {
-            let (authority, after) = rest.split_at(rest.find([' ', '"']).unwrap_or(rest.len()));
-            let bare = without_login(authority);
-            cleaned.push_str("://");
-            rest = rest.split_at(rest.len() - after.len() - (bare.len() - "://".len())).1;
-            continue;
-        }
-        let (word, after) = rest.split_at(rest.ceil_char_boundary(length.max(1)));
+        let (word, after) = redact::split_word(rest);
         rest = after;
-        if is_token(word) || (hides_uuids && is_uuid(word)) {
-            cleaned.push_str(HIDDEN);
-        } else if is_uuid(word) {
+        if is_uuid(word) {
             cleaned.push_str(word.split_at(8).0);
         } else if word != " " || !cleaned.ends_with(' ') {
             cleaned.push_str(word);
         }
-        if let Some(after_value) = skip_private_value(word, after) {
-            cleaned.extend([if word == "v1" { "/" } else { "=" }, HIDDEN]);
-            rest = after_value;
+
+        // The paths of the HTTP APIs hold the names of keys.
+        if word == "v1" && after.starts_with('/') && !after.starts_with("/sys/") {
+            cleaned.extend(["/", HIDDEN]);
+            rest = redact::skip_value(after);
         }
     }
     shortened(&cleaned, QUOTE_MAX)
-}
-
-pub(super) fn is_uuid(word: &str) -> bool {
-    word.len() >= 36 && word.trim_end_matches('.').split('-').map(str::len).eq([8, 4, 4, 4, 12])
-}
-
-fn is_token(word: &str) -> bool {
-    word.len() >= 26 && TOKEN_STARTS.iter().any(|start| word.starts_with(start)) && word.contains(char::is_uppercase)
-}
-
-/// If `name` introduces a secret or a client's data in `rest`, returns what follows that value.
-fn skip_private_value<'a>(name: &str, rest: &'a str) -> Option<&'a str> {
-    let end_of_word = |text: &'a str| text.trim_start_matches(|c| !matches!(c, ' ' | '"' | '&'));
-    // The paths of the HTTP APIs hold the names of keys.
-    if name == "v1" && rest.starts_with('/') && !rest.starts_with("/sys/") {
-        return Some(end_of_word(rest));
-    }
-    if matches!(name, "Bearer" | "Basic") || name.starts_with("--") && is_secret_name(name) {
-        return Some(end_of_word(rest.trim_start()));
-    }
-    let spaced = rest.trim_start_matches(['\\', '"']).strip_prefix([':', '='])?;
-    if !is_secret_name(name) && !DATA_NAMES.contains(&name) {
-        return None;
-    }
-    let value = spaced.trim_start_matches([' ', '\\']);
-    if let Some(quoted) = value.strip_prefix('"') {
-        return Some(quoted.split_once('"').map_or("", |(_, after)| after));
-    }
-    // In `invalid token: permission denied`, a sentence continues.
-    let word = first_word(value).0.trim_end_matches([':', ',', '"']);
-    let is_prose = word.len() < 16 && word.bytes().all(|byte| byte.is_ascii_alphabetic());
-    if spaced.starts_with(' ') && (is_prose || name == "value") {
-        return None;
-    }
-    if matches!(word, "Bearer" | "Basic") { None } else { Some(end_of_word(value)) }
-}
-
-fn is_secret_name(name: &str) -> bool {
-    let name = name.to_ascii_lowercase();
-    SECRET_NAMES.iter().any(|end| name.ends_with(end))
 }

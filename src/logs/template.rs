@@ -2,7 +2,7 @@
 //!
 //! Numbers, IDs, paths and quoted names vary. That needs no knowledge of the product.
 
-use super::{fields, quote};
+use super::fields;
 
 const PEER_MAX: usize = 120;
 
@@ -44,7 +44,7 @@ pub(super) fn stable_peer<'a>(peer: &'a str, line: [&str; 2]) -> Option<&'a str>
     let peer = after_last(peer, b'@');
     let name = match split_port(peer) {
         Some((host, port)) if port >= EPHEMERAL_PORTS && !line.iter().any(|text| text.contains("dial ")) => host,
-        _ if quote::is_uuid(peer) => peer.get(..8)?,
+        _ if crate::util::redact::is_uuid(peer) => peer.get(..8)?,
         _ => peer,
     };
     let is_plain = name

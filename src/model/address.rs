@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv6Addr};
 
 use crate::raft::configuration::ADDRESS_BYTES_MAX;
+use crate::util::redact::without_login;
 use crate::util::text::sanitize_str;
 
 /// What an address is used for.
@@ -28,9 +29,12 @@ pub(crate) struct AddressError {
 /// Checks that `text` is a host name, an IPv4 address or an IPv6 address, followed by a colon and a
 /// port.
 pub(crate) fn check(text: &str, purpose: Purpose) -> Result<(), AddressError> {
-    let invalid = |problem| Err(AddressError { text: text.to_owned(), problem });
+    let invalid = |problem| Err(AddressError { text: without_login(text), problem });
     if text.contains("://") {
         return invalid("URLs are not accepted; ");
+    }
+    if text.contains('@') {
+        return invalid("a user or a password is not accepted; ");
     }
     let Some((host, port)) = split(text).filter(|(host, _)| is_host(host) && text.len() <= ADDRESS_BYTES_MAX) else {
         return invalid("");

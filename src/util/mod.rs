@@ -11,6 +11,8 @@ pub mod output;
 pub mod process;
 pub(crate) mod queue_map;
 pub mod random;
+#[cfg_attr(not(feature = "console"), allow(dead_code, reason = "the library only has addresses to print"))]
+pub(crate) mod redact;
 pub mod secrets;
 pub mod settings;
 pub mod signals;

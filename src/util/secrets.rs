@@ -110,10 +110,14 @@ pub(crate) fn warning(kind: &str, path: &Path) -> Option<String> {
     Some(format!("the {kind} file {} {problem} (mode {:04o})", path.display(), meta.mode() & 0o777))
 }
 
-/// Returns the name of a secret file for a message. People put the secret itself where its path
-/// belongs, so the name is shown only if it is clearly a path.
+/// Returns the name of a secret file for a message.
 pub(crate) fn shown_path(path: &Path) -> String {
-    if path.exists() || looks_like_path(path) { path.display().to_string() } else { NOT_A_PATH.to_owned() }
+    if may_be_secret(path) { NOT_A_PATH.to_owned() } else { path.display().to_string() }
+}
+
+/// People put the secret itself where its path belongs. Anything that is not clearly a path may be one.
+pub(crate) fn may_be_secret(path: &Path) -> bool {
+    !path.exists() && !looks_like_path(path)
 }
 
 const NOT_A_PATH: &str = "(not shown, because it may be the secret instead of its path)";

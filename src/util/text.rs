@@ -373,12 +373,6 @@ pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     rows.iter().map(|row| row.iter().zip(widths).map(padded).collect::<String>().trim_end().to_owned()).collect()
 }
 
-/// Removes the user and the password from a URL. Other text is returned as it is.
-pub(crate) fn without_login(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
-    format!("{scheme}://{}", rest.rsplit('@').next().unwrap_or_default())
-}
-
 /// Joins words into a command line for the shell.
 #[cfg(feature = "console")]
 pub(crate) fn shell_words(words: &[String]) -> String {

@@ -14,7 +14,8 @@ use crate::cli::connect::{self, check_cluster, split_endpoints};
 use crate::cli::stdio;
 use crate::cli::{Exit, toml_file};
 use crate::model::Access;
-use crate::util::secrets::shown_path;
+use crate::util::redact::HIDDEN;
+use crate::util::secrets::{may_be_secret, shown_path};
 use crate::util::text::sanitize_str;
 
 /// The examples at the end of `--help`.
@@ -89,7 +90,7 @@ pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write
             let width = settings.contexts.keys().map(String::len).max().unwrap_or_default();
             for (name, cluster) in &settings.contexts {
                 let mark = if settings.current.as_ref() == Some(name) { '*' } else { ' ' };
-                let line = format!("{mark} {name:width$}  {}", cluster.endpoints.join(","));
+                let line = format!("{mark} {name:width$}  {}", cluster.shown_endpoints());
                 writeln!(out, "{}", sanitize_str(line.trim_end()))?;
             }
         }
@@ -135,6 +136,10 @@ pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write
                 &mut engine.creds,
             ];
             for path in given.into_iter().flatten().filter(|path| !path.starts_with("~")) {
+                if may_be_secret(path) {
+                    let message = format!("there is no file {}: pass the path of a file", shown_path(path));
+                    return Err(TargetError::Setting(message).into());
+                }
                 if !path.exists() {
                     stdio::warn(&format!("there is no file {}", sanitize_str(&shown_path(path))));
                 }
@@ -151,6 +156,7 @@ pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write
                 return Err(TargetError::Setting(message).into());
             }
             check_cluster(&cluster)?;
+            engine.route.check_savable()?;
             let place = engine.route.pin(&mut cluster)?.map(|found| format!(" for {found}")).unwrap_or_default();
             cluster.access = access.or(cluster.access);
             cluster.name = console.clone().or(cluster.name);
@@ -174,7 +180,7 @@ pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write
 fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::Result<()> {
     let shown = |path: &Option<PathBuf>| path.as_deref().map(shown_path);
     writeln!(out, "name        {}", sanitize_str(name))?;
-    writeln!(out, "endpoints   {}", sanitize_str(&cluster.endpoints.join(",")))?;
+    writeln!(out, "endpoints   {}", sanitize_str(&cluster.shown_endpoints()))?;
     let access = cluster.access.map(|level| Access::from(level).to_string());
     let rows = [
         ("token file", shown(&cluster.token_file)),
@@ -187,7 +193,13 @@ fn show(name: &str, cluster: &ClusterContext, out: &mut dyn Write) -> std::io::R
     }
     for (flag, value) in engine_args::flags(cluster).into_iter().chain(connect::route::flags(cluster)) {
         let is_secret_file = ["--tls-key", "--creds", "--password-file"].contains(&flag);
-        let value = if is_secret_file { shown(&value.map(PathBuf::from)) } else { value };
+        let value = match value {
+            Some(path) if is_secret_file => Some(shown_path(Path::new(&path))),
+            Some(user) if flag == "--user" && engine_args::has_password_in_user(cluster) => {
+                user.split(':').next().map(|name| format!("{name}:{HIDDEN}"))
+            }
+            value => value,
+        };
         let label = flag.trim_start_matches('-').replace('-', " ");
         writeln!(out, "{label:<11} {}", sanitize_str(value.as_deref().unwrap_or("yes")))?;
     }

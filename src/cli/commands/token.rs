@@ -9,8 +9,7 @@ use clap::Args;
 
 use crate::cli::Exit;
 use crate::cli::connect::contexts::AccessArg;
-use crate::cli::connect::name;
-use crate::server::control::tokens::{Holder, Token, Tokens};
+use crate::server::control::tokens::{Holder, Token, Tokens, is_valid_name};
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -33,6 +32,15 @@ pub struct TokenArguments {
     /// rejected
     #[arg(long, value_name = "FILE")]
     pub file: Option<PathBuf>,
+}
+
+fn name(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    if is_valid_name(text) {
+        Ok(text.to_owned())
+    } else {
+        Err("must be 1 to 64 letters, digits, `.`, `_` or `-`".into())
+    }
 }
 
 pub(crate) fn run(arguments: &TokenArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {

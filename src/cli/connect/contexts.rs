@@ -26,7 +26,9 @@ use crate::drill::hooks::{Hook, HookKind, HookMembers};
 use crate::drill::spec::probe::ApplicationProbe;
 use crate::engine::ENGINES;
 use crate::model::Access;
+use crate::server::control::tokens::is_valid_name;
 use crate::util::input;
+use crate::util::redact::without_login;
 use crate::util::settings::{describe_toml_error, resolve_path};
 use crate::util::text::sanitize_str;
 use clap::ValueEnum;
@@ -131,6 +133,11 @@ impl ClusterContext {
         Ok(probes)
     }
 
+    /// Returns the endpoints for display. A file that was edited by hand may have a login in one.
+    pub(in crate::cli) fn shown_endpoints(&self) -> String {
+        self.endpoints.iter().map(|endpoint| without_login(endpoint)).collect::<Vec<_>>().join(",")
+    }
+
     /// Returns the settings that are file paths.
     fn paths(&mut self) -> impl Iterator<Item = &mut PathBuf> {
         let Self { token_file, tls_ca, tls_cert, tls_key, password_file, creds, .. } = self;
@@ -178,7 +185,7 @@ pub enum TargetError {
     /// already running.
     #[error("lab:{0} is a new cluster in this process, so there is nothing to attach to: use `raft-tui --nodes {0}`")]
     Lab(u64),
-    #[error("`{}` is not a control address: write HOST:PORT, as in 127.0.0.1:7101", sanitize_str(.0))]
+    #[error("`{}` is not a control address: write HOST:PORT{}", sanitize_str(&without_login(.0)), endpoint_hint(.0))]
     Endpoint(String),
     /// The scheme of an endpoint does not belong to any engine.
     #[error(
@@ -262,6 +269,10 @@ fn scheme_hint() -> String {
     format!("{first}://HOST:PORT or {first}+tls://HOST:PORT (likewise {} and {last})", others.join(", "))
 }
 
+fn endpoint_hint(endpoint: &str) -> &'static str {
+    if endpoint.contains('@') { ", without a user or a password" } else { ", as in 127.0.0.1:7101" }
+}
+
 fn context_hint(names: &[String]) -> String {
     if names.is_empty() {
         "no contexts are defined".into()
@@ -310,9 +321,7 @@ impl ContextsFile {
 
 /// Checks the name of a context.
 pub(crate) fn check_name(name: &str) -> Result<(), TargetError> {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-    let is_valid = (1..=64).contains(&name.len()) && name.bytes().all(is_allowed);
-    if is_valid { Ok(()) } else { Err(TargetError::Name(name.to_owned())) }
+    if is_valid_name(name) { Ok(()) } else { Err(TargetError::Name(name.to_owned())) }
 }
 
 /// The access to request or to grant.

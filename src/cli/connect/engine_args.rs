@@ -64,11 +64,11 @@ pub struct EngineArgs {
     pub password_file: Option<PathBuf>,
 
     /// Plain HTTP port of --listen-metrics-urls
-    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "PORT", value_parser = port)]
     pub metrics_port: Option<u16>,
 
     /// Port of --listen-client-http-urls
-    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "PORT", value_parser = port)]
     pub http_port: Option<u16>,
 
     /// Election timeout [default: as reported, or the engine's default]
@@ -85,6 +85,13 @@ pub struct EngineArgs {
 
     #[command(flatten)]
     pub route: route::RouteArgs,
+}
+
+fn port(text: &str) -> Result<u16, String> {
+    match text.trim().parse() {
+        Ok(0) | Err(_) => Err("must be a number from 1 to 65535".into()),
+        Ok(port) => Ok(port),
+    }
 }
 
 fn election_timeout(text: &str) -> Result<Duration, String> {
@@ -175,6 +182,30 @@ pub(in crate::cli) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Opti
         .collect()
 }
 
+/// Whether the user is given as `NAME:PASSWORD`. Beside a password file, a colon is part of the name.
+pub(in crate::cli) fn has_password_in_user(cluster: &ClusterContext) -> bool {
+    cluster.password_file.is_none() && cluster.user.as_ref().is_some_and(|user| user.contains(':'))
+}
+
+/// Refuses a value that is invalid, whether a flag or a context has it.
+pub(in crate::cli) fn check_values(cluster: &ClusterContext) -> Result<(), TargetError> {
+    if has_password_in_user(cluster) {
+        let message = "--user takes only the name: put the password in a file, and pass --password-file";
+        return Err(TargetError::Setting(message.into()));
+    }
+    for (key, value) in [("metrics_port", cluster.metrics_port), ("http_port", cluster.http_port)] {
+        in_context(key, value.map(|value| port(&value.to_string())))?;
+    }
+    in_context("election_timeout", cluster.election_timeout.as_deref().map(election_timeout))?;
+    in_context("name", cluster.name.as_deref().map(super::name))?;
+    Ok(())
+}
+
+/// Names the key of a context whose value the parser of its flag has refused.
+fn in_context<T>(key: &str, parsed: Option<Result<T, String>>) -> Result<Option<T>, TargetError> {
+    parsed.transpose().map_err(|message| TargetError::Setting(format!("{key} in the context: {message}")))
+}
+
 /// Refuses a setting that the engine would ignore.
 pub(in crate::cli) fn check_flags(
     cluster: &ClusterContext,
@@ -248,11 +279,6 @@ fn credentials(
         .transpose()?
         .or_else(|| variable(names.password));
     let (user, inline) = match (&cluster.user, variable(names.user)) {
-        (Some(user), _) if user.contains(':') && password.is_none() => {
-            return Err(TargetError::Setting(
-                "--user takes only the name: put the password in a file, and pass --password-file".into(),
-            ));
-        }
         (Some(user), _) => (user.clone(), None),
         (None, Some(both)) => match both.split_once(':').filter(|_| password.is_none()) {
             Some((user, inline)) => (user.to_owned(), Some(inline.to_owned())),
@@ -272,7 +298,7 @@ fn credentials(
 /// Builds the engine options for a cluster, and reads its certificate, token and password files.
 /// The route is that of the engine's own client, which `route::open` may replace.
 pub fn options(cluster: &ClusterContext, scheme: Scheme, mut addresses: Vec<String>) -> anyhow::Result<EngineOptions> {
-    let timeout = cluster.election_timeout.as_deref().map(election_timeout).transpose();
+    let timeout = in_context("election_timeout", cluster.election_timeout.as_deref().map(election_timeout))?;
     let (token, token_file) = token(cluster, scheme.engine)?;
     let preset = detect_preset(cluster);
     if cluster.proxy.is_none() && cluster.kube.is_none() && preset.is_some_and(Preset::listens_on_ipv6) {
@@ -299,9 +325,7 @@ pub fn options(cluster: &ClusterContext, scheme: Scheme, mut addresses: Vec<Stri
         group: cluster.group.clone(),
         metrics_port: cluster.metrics_port.or_else(|| preset?.metrics_port),
         http_port: cluster.http_port,
-        election_timeout: timeout
-            .map_err(|message| TargetError::Setting(format!("election_timeout in the context: {message}")))?
-            .or_else(|| preset?.election_timeout),
+        election_timeout: timeout.or_else(|| preset?.election_timeout),
         no_discover: cluster.no_discover,
         key_prefix: cluster.key_prefix.clone().unwrap_or_default(),
         ..EngineOptions::default()

@@ -31,12 +31,14 @@ use super::parse::list_parts;
 use crate::engine::AttachSpec;
 use crate::engine::{EngineDescriptor, EngineOptions};
 use crate::model::Access;
-use crate::server::control::tokens::{Tokens, is_valid_name};
+use crate::server::control::protocol::NAME_BYTES_MAX;
+use crate::server::control::tokens::{Tokens, to_valid_name};
 use crate::session::member::READ_ONLY;
 use crate::session::past_file::PastFile;
 use crate::transport::address;
 use crate::transport::address::Purpose;
 use crate::transport::tls::Tls;
+use crate::util::text::is_safe;
 use contexts::{AccessArg, ClusterContext, ContextsFile, TargetError};
 use engine_args::EngineArgs;
 
@@ -75,7 +77,7 @@ pub struct ConnectArgs {
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct Masking {
     /// Hide command values in events: `SET key ‹12 bytes›`. Keys and responses to your own commands stay visible
-    /// [default: true, unless all nodes are on this machine]
+    /// [default: true, unless a demo started the nodes]
     #[arg(
         long,
         value_name = "true|false",
@@ -107,10 +109,10 @@ impl<P: TypedValueParser> TypedValueParser for Trimmed<P> {
 /// Parses the name of a console.
 pub(crate) fn name(text: &str) -> Result<String, String> {
     let text = text.trim();
-    if is_valid_name(text) {
+    if (1..=NAME_BYTES_MAX).contains(&text.chars().count()) && is_safe(text) {
         Ok(text.to_owned())
     } else {
-        Err("must be 1 to 64 letters, digits, `.`, `_` or `-`".into())
+        Err(format!("must be 1 to {NAME_BYTES_MAX} printable characters"))
     }
 }
 
@@ -380,7 +382,7 @@ impl ClusterTarget {
             spec.access = needed;
         }
         if let Some(name) = name {
-            spec.name.clone_from(name);
+            spec.name = to_valid_name(name.trim());
         }
         spec.past_file = self.past_file();
         spec.tls = tls_ca.as_deref().map(Tls::load_ca_only).transpose()?.map(Arc::new);
@@ -394,6 +396,7 @@ pub(crate) fn check_cluster(cluster: &ClusterContext) -> Result<(), TargetError>
     let endpoints = route::endpoints(cluster);
     let engine = engine_args::parse_endpoints(&endpoints)?.map(|(scheme, _)| scheme.engine);
     engine_args::check_flags(cluster, engine)?;
+    engine_args::check_values(cluster)?;
     if engine.is_some() {
         return Ok(());
     }

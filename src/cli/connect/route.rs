@@ -77,6 +77,18 @@ impl RouteArgs {
         }
     }
 
+    /// Refuses a route that would put a password into the contexts file.
+    pub(in crate::cli) fn check_savable(&self) -> Result<(), TargetError> {
+        let proxy = self.proxy.as_ref().and_then(|url| url.0.parse::<Proxy>().ok());
+        match proxy {
+            Some(proxy) if proxy.has_password() => Err(TargetError::Setting(format!(
+                "a context stores no password: pass --proxy {}, and set RAFT_TUI_PROXY_PASSWORD when you use it",
+                safe(&proxy.to_string())
+            ))),
+            _ => Ok(()),
+        }
+    }
+
     /// Ties a context that is being saved to its Kubernetes cluster, if these flags choose one.
     /// Returns that cluster.
     pub(in crate::cli) fn pin(&self, cluster: &mut ClusterContext) -> Result<Option<KubeCluster>, TargetError> {

@@ -16,8 +16,8 @@ use tokio::time::timeout;
 
 use super::{HookCall, print};
 use crate::util::durable::{self, NewFile};
-use crate::util::input;
 use crate::util::text::{clip, sanitize};
+use crate::util::{input, redact};
 
 /// The time limit for a hook to inject its fault. Undoing the fault has the same limit.
 const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -131,7 +131,8 @@ fn spawn(journal: &Path, arguments: &[String], stdio: fn() -> Stdio) -> Result<C
 fn failure(journal: &Path, logged: usize, arguments: &[String], problem: &str) -> String {
     let log = fs::read(journal.with_extension("log")).unwrap_or_default();
     let last = log.get(logged..).unwrap_or_default().rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty());
-    let last = last.map(|line| format!(": {}", clip(&sanitize(line.trim_ascii()), 200))).unwrap_or_default();
+    let last =
+        last.map(|line| format!(": {}", clip(&redact::secrets(&sanitize(line.trim_ascii())), 200))).unwrap_or_default();
     format!("`{}` {problem}{last}", print(arguments))
 }
 

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::model::{LinkRule, Links, Operation, Target, grammar};
 use crate::raft::NodeId;
+use crate::util::redact;
 use crate::util::text::{sanitize_str, shell_words};
 
 /// A hook's timeout is the step's duration plus this margin.
@@ -127,7 +128,7 @@ fn classify(operation: &Operation) -> Option<(HookKind, NodeId, Option<NodeId>)>
 
 /// Formats a command on one line, so that it can be pasted into a shell.
 pub(crate) fn print(arguments: &[String]) -> String {
-    sanitize_str(&shell_words(arguments))
+    sanitize_str(&redact::secrets(&shell_words(arguments)))
 }
 
 /// Replaces each `{name}` placeholder. Other braces, as in JSON or `${HOME}`, are kept.

@@ -423,7 +423,7 @@ impl DrillReport {
             advice: Vec::new(),
             notes: Vec::new(),
             recording: None,
-            source: drill.source.clone(),
+            source: drill.source.split('\n').map(crate::util::redact::secrets).collect::<Vec<_>>().join("\n"),
             has_injected: false,
         }
     }

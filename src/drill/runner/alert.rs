@@ -8,13 +8,12 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::command::{self, CommandEnvironment, CommandResult, in_shell};
+use super::command::{self, CommandEnvironment, CommandResult, Quoted, in_shell};
 use super::poll::ends_drill;
 use super::{Runner, elapsed};
 use crate::drill::report::AlertReport;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::spec::ExpectedAlert;
-use crate::drill::spec::file::one_line;
 use crate::util::units::duration;
 
 /// The pause between two runs of the alert command.
@@ -54,7 +53,7 @@ async fn poll_command(
     let mut has_result = false;
     let change = async {
         loop {
-            let result = command::run(&in_shell(&alert.run), &environment).await;
+            let result = command::run(&in_shell(&alert.run), &environment, Quoted::AnyOutput).await;
             if (result == CommandResult::Succeeded) == until_success {
                 return AlertChange { after: elapsed(began), result };
             }
@@ -77,7 +76,7 @@ impl Runner<'_> {
         let output = match self
             .poll_during(timeout(
                 INITIAL_CHECK_TIMEOUT,
-                command::run(&in_shell(&alert.run), &self.settings.environment),
+                command::run(&in_shell(&alert.run), &self.settings.environment, Quoted::AnyOutput),
             ))
             .await?
         {
@@ -85,7 +84,7 @@ impl Runner<'_> {
             Ok(CommandResult::Failed(output) | CommandResult::CannotRun(output)) => output,
             Err(_) => "the command timed out".to_owned(),
         };
-        let reason = format!("`{}` reports an error before the first fault: {output}", one_line(&alert.run));
+        let reason = format!("`{}` reports an error before the first fault: {output}", alert.shown());
         Err(Finding::new(DrillVerdict::Inconclusive, reason))
     }
 
@@ -96,7 +95,7 @@ impl Runner<'_> {
         alert.within = alert.within.max(MIN_CLEAR_TIMEOUT);
         let reason = format!(
             "`{}` still reports an error {} after the faults were healed",
-            one_line(&alert.run),
+            alert.shown(),
             duration(alert.within)
         );
         let cleared = self.poll_during(poll_command(alert, self.settings.environment.clone(), true)).await?;
@@ -134,7 +133,7 @@ impl Runner<'_> {
     /// run.
     pub(super) async fn report_alert(&mut self) -> Option<Finding> {
         let (alert, mut watch) = self.drill.alert.as_ref().zip(self.alert.take())?;
-        let run = one_line(&alert.run);
+        let run = alert.shown();
         let first_fault = self.report.steps.first().map_or(Duration::ZERO, |step| step.at);
         if !watch.task.is_finished() || self.sight.blind_spots_since(first_fault).iter().any(ends_drill) {
             self.report

@@ -7,6 +7,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::process::Command;
 
 use crate::util::process::ProcessGroup;
+use crate::util::redact;
 use crate::util::text::{clip, sanitize};
 
 /// The maximum number of bytes kept from a command's output.
@@ -19,18 +20,27 @@ pub(crate) type CommandEnvironment = Vec<(String, Option<String>)>;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum CommandResult {
     Succeeded,
-    /// The command failed. Contains the first line of its output.
+    /// The command failed. Contains the first line of its quoted output, or else its exit status.
     Failed(String),
     /// The command itself is broken, so its result says nothing about the cluster.
     CannotRun(String),
+}
+
+/// The output of a command that a report may quote.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Quoted {
+    /// A monitoring command prints its verdict on standard output.
+    AnyOutput,
+    /// A probe reads the application's data, and may print it on standard output.
+    ErrorsOnly,
 }
 
 pub(crate) fn in_shell(line: &str) -> Vec<String> {
     ["sh", "-c", line].map(str::to_owned).into()
 }
 
-pub(super) async fn run(arguments: &[String], environment: &CommandEnvironment) -> CommandResult {
-    match output(arguments, environment).await {
+pub(super) async fn run(arguments: &[String], environment: &CommandEnvironment, quoted: Quoted) -> CommandResult {
+    match output(arguments, environment, quoted).await {
         Ok((status, _)) if status.success() => CommandResult::Succeeded,
         // The shell's codes for "not executable" and "not found".
         Ok((status, text)) if matches!(status.code(), Some(126 | 127)) => CommandResult::CannotRun(text),
@@ -39,7 +49,11 @@ pub(super) async fn run(arguments: &[String], environment: &CommandEnvironment) 
     }
 }
 
-async fn output(arguments: &[String], environment: &CommandEnvironment) -> io::Result<(ExitStatus, String)> {
+async fn output(
+    arguments: &[String],
+    environment: &CommandEnvironment,
+    quoted: Quoted,
+) -> io::Result<(ExitStatus, String)> {
     let group = ProcessGroup::new()?;
     let mut command = Command::new(&arguments[0]);
     command.args(&arguments[1..]).process_group(group.id()).kill_on_drop(true);
@@ -49,7 +63,8 @@ async fn output(arguments: &[String], environment: &CommandEnvironment) -> io::R
             None => command.env_remove(name),
         };
     }
-    let mut child = command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    let stdout = if quoted == Quoted::AnyOutput { Stdio::piped() } else { Stdio::null() };
+    let mut child = command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped()).spawn()?;
     let out = first_line(child.stdout.take());
     let err = first_line(child.stderr.take());
     let ended = async {
@@ -70,5 +85,5 @@ async fn first_line(pipe: Option<impl AsyncRead + Unpin>) -> Option<String> {
     (&mut pipe).take(OUTPUT_BYTES).read_to_end(&mut start).await.ok()?;
     tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await.ok()?;
     let line = start.split(|byte| *byte == b'\n').find(|line| !line.is_empty())?;
-    Some(clip(&sanitize(line), OUTPUT_CELLS))
+    Some(clip(&redact::secrets(&sanitize(line)), OUTPUT_CELLS))
 }

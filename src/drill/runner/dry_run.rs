@@ -89,7 +89,7 @@ fn plan(drill: &Drill) -> Vec<String> {
         lines.extend(list("  expect", &step.expect));
         lines.extend(list("  after", &step.after));
     }
-    lines.extend(drill.alert.iter().map(|alert| format!("alert: {}", alert.run)));
+    lines.extend(drill.alert.iter().map(|alert| format!("alert: {}", alert.shown())));
     lines
 }
 

@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::command::{self, CommandEnvironment, CommandResult};
+use super::command::{self, CommandEnvironment, CommandResult, Quoted};
 use super::elapsed;
 use super::timeline::Noticed;
 use crate::drill::report::measured::BlindSpot;
@@ -21,7 +21,7 @@ const HANG_MARGIN: Duration = Duration::from_secs(2);
 
 /// Runs a probe once.
 pub(super) async fn run_once(probe: &ApplicationProbe, environment: &CommandEnvironment) -> CommandResult {
-    match timeout(probe.timeout, command::run(&probe.command, environment)).await {
+    match timeout(probe.timeout, command::run(&probe.command, environment, Quoted::ErrorsOnly)).await {
         Ok(result) => result,
         Err(_) => CommandResult::Failed(format!("no result within {}", exact_duration(probe.timeout))),
     }

@@ -78,6 +78,13 @@ pub struct ExpectedAlert {
     pub within: Duration,
 }
 
+impl ExpectedAlert {
+    /// Returns the command as a report may show it: on one line, and without secrets.
+    pub(crate) fn shown(&self) -> String {
+        crate::util::redact::secrets(&file::one_line(&self.run))
+    }
+}
+
 /// When a step begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {

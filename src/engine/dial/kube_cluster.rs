@@ -13,8 +13,9 @@ use serde_json::Value;
 use tokio::process::{Child, ChildStdin};
 
 use super::{DialError, kubectl};
+use crate::util::redact::without_login;
 use crate::util::sync::lock;
-use crate::util::text::{safe, without_login};
+use crate::util::text::safe;
 
 /// How long `kubectl` may take to read its configuration again.
 const RECHECK_TIMEOUT: Duration = Duration::from_secs(15);

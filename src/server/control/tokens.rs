@@ -316,9 +316,17 @@ fn open_to_append(path: &Path) -> Result<File, TokenError> {
 
 /// Returns whether `name` is a valid console name.
 pub(crate) fn is_valid_name(name: &str) -> bool {
-    !name.is_empty()
-        && name.len() <= NAME_BYTES_MAX
-        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+    (1..=NAME_BYTES_MAX).contains(&name.len()) && name.chars().all(is_allowed_in_name)
+}
+
+/// Spells a person's name as nodes accept it: `Ann Lee` becomes `Ann_Lee`.
+#[cfg(feature = "console")]
+pub(crate) fn to_valid_name(name: &str) -> String {
+    name.replace(|c| !is_allowed_in_name(c), "_")
+}
+
+fn is_allowed_in_name(c: char) -> bool {
+    c.is_ascii_alphanumeric() || "._-".contains(c)
 }
 
 /// Parses one line of a token file. Errors avoid quoting the line, because a misplaced secret may

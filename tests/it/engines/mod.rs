@@ -23,6 +23,8 @@ mod etcd_safeguards;
 mod hooks;
 mod hostile;
 #[cfg(target_os = "linux")]
+mod leaks;
+#[cfg(target_os = "linux")]
 mod mock_cluster;
 #[cfg(target_os = "linux")]
 mod nats;

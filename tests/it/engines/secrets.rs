@@ -19,12 +19,12 @@ use crate::support::nodes::PROGRAM;
 use crate::support::proxy;
 use crate::support::wait::eventually;
 
-const SECRET: &str = "hvs.open-sesame-0123456789";
-const SEED: &str = "SUAAAAICAMCAKBQHBAEQUCYMBUHA6EARCIJRIFIWC4MBSGQ3DQOR4H776Y";
+pub(super) const SECRET: &str = "hvs.open-sesame-0123456789";
+pub(super) const SEED: &str = "SUAAAAICAMCAKBQHBAEQUCYMBUHA6EARCIJRIFIWC4MBSGQ3DQOR4H776Y";
 
 /// An engine, and a way to pass a credential: `NAME=VALUE` sets a variable, and `$` is the secret.
 /// The files are written by [`write_files`].
-const CREDENTIALS: [(&str, &str); 14] = [
+pub(super) const CREDENTIALS: [(&str, &str); 14] = [
     ("etcd", "ETCDCTL_USER=root:$"),
     ("etcd", "--user root --password-file secret"),
     ("vault", "VAULT_TOKEN=$"),
@@ -84,7 +84,7 @@ fn rows() -> Vec<Row> {
 }
 
 /// Writes the credentials and a CA into `dir`, and returns the TLS settings of the members.
-fn write_files(dir: &Path) -> Result<TlsAcceptor, Box<dyn std::error::Error>> {
+pub(super) fn write_files(dir: &Path) -> Result<TlsAcceptor, Box<dyn std::error::Error>> {
     write_files_for(dir, MEMBERS.map(|it| format!("127.0.0.{it}")).into())
 }
 
@@ -109,20 +109,23 @@ pub(super) fn write_files_for(dir: &Path, names: Vec<String>) -> Result<TlsAccep
     Ok(Arc::new(config).into())
 }
 
-/// Returns a command that uses the credential: NATS needs one only for an operation.
-fn console(dir: &Path, engine: &str, settings: &str) -> Command {
+/// Returns the program with these arguments. `NAME=VALUE` sets a variable, and `$` is the secret.
+pub(super) fn program(dir: &Path, words: &str) -> Command {
     let mut command = clean_command(PROGRAM);
-    command.env_clear().current_dir(dir).arg(if engine == "nats" { "ctl" } else { "watch" });
-    for word in settings.split_whitespace() {
-        match word.split_once('=').filter(|(name, _)| *name == name.to_uppercase()) {
+    command.env_clear().current_dir(dir);
+    for word in words.split_whitespace() {
+        match word.split_once('=').filter(|(name, _)| name.starts_with(char::is_uppercase)) {
             Some((name, value)) => command.env(name, value.replace('$', SECRET)),
             None => command.arg(word.replace('$', SECRET)),
         };
     }
-    if engine == "nats" {
-        command.args(["--access", "operator", "--arm", "test", "--timeout", "1m", "step-down"]);
-    }
     command
+}
+
+/// Returns a command that uses the credential: NATS needs one only for an operation.
+fn console(dir: &Path, engine: &str, settings: &str) -> Command {
+    let verb = if engine == "nats" { "ctl --access operator --arm test --timeout 1m step-down" } else { "watch" };
+    program(dir, &format!("{verb} {settings}"))
 }
 
 /// Starts the route to the hidden members, and returns its settings.
@@ -264,40 +267,6 @@ fn nats_login_is_not_sent_to_another_server_on_the_client_port() {
     let greeting = Some(b"INFO {\"server_id\": \"NLOCAL\"}\r\n".to_vec());
     let (ran, logins) = nats_operation("", |_| Setup { greeting, ..Setup::default() });
     assert!(logins.is_empty() && ran.contains_all(&["no login was sent"]), "{logins:?} {ran:?}");
-}
-
-#[test]
-fn secret_in_place_of_a_file_name_is_not_printed() {
-    let dir = tempfile::tempdir().expect("the temp dir should be created");
-    let creds = format!("eyJ0eXAiOiJKV1QifQ.eyJqdGkiOiJB.c2ln{SEED}");
-    for (engine, settings, secret) in [
-        ("nats", format!("NATS_NKEY={SEED}"), SEED),
-        ("nats", format!("NATS_CREDS={creds}"), SEED),
-        ("nats", format!("--creds {SEED}"), SEED),
-        ("etcd", "--user root --password-file $".to_owned(), SECRET),
-        ("vault", "--token-file $".to_owned(), SECRET),
-        ("consul", "CONSUL_HTTP_TOKEN_FILE=$".to_owned(), SECRET),
-    ] {
-        let ran = finish(&mut console(dir.path(), engine, &format!("--endpoints {engine}://127.0.0.1:1 {settings}")));
-        assert!(ran.contains_all(&["cannot read the file"]) && !ran.text.contains(secret), "{ran:?}");
-    }
-}
-
-#[test]
-fn secret_in_a_rejected_url_or_a_saved_path_is_not_printed() {
-    let dir = tempfile::tempdir().expect("the temp dir should be created");
-    let config = dir.path().join("contexts.toml");
-    for (line, text) in [
-        ("check --expect 1 vault://ann:$@127.0.0.1", "without a user"),
-        ("status --prxy=socks5://ann:$@127.0.0.1", "--prxy"),
-        ("etcd://ann:$@127.0.0.1", "without a user"),
-        ("context set db --endpoints nats://127.0.0.1 --token-file $ --creds $", "there is no file"),
-        ("context show", "not shown"),
-    ] {
-        let line = line.replace('$', SEED);
-        let ran = finish(clean_command(PROGRAM).env("RAFT_TUI_CONFIG", &config).args(line.split(' ')));
-        assert!(ran.contains_all(&[text]) && !ran.text.contains(SEED), "{ran:?}");
-    }
 }
 
 mod nightly {

@@ -61,7 +61,7 @@ fn environment_variables_are_trimmed_and_named_in_errors() {
     for (name, value, flag) in [
         ("RAFT_TUI_TIMEOUT", "soon", "--timeout"),
         ("RAFT_TUI_ACCESS", "root", "--access"),
-        ("RAFT_TUI_NAME", "a b", "--name"),
+        ("RAFT_TUI_NAME", "a\u{7}b", "--name"),
     ] {
         let (code, printed) = run_with(name, value);
         assert!(code == 64 && printed.contains(name) && !printed.contains(flag), "{name}={value:?}: {code} {printed}");

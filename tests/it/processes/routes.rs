@@ -28,6 +28,7 @@ fn console(dir: &Path, line: &str) -> Command {
     let mut command = clean_command(PROGRAM);
     command.args(line.split(' ')).current_dir(dir).env("RAFT_TUI_CONFIG", dir.join("contexts.toml"));
     command.env("PATH", format!("{}:/usr/bin:/bin", dir.display())).env("KUBECONFIG", dir.join("kubeconfig"));
+    command.env("RAFT_TUI_PROXY_PASSWORD", "p@ss");
     command
 }
 
@@ -73,7 +74,11 @@ fn proxy_shows_dead_members_and_its_own_failure_is_unknown() {
     let (proxy, address) = start_proxy(None);
     expect(
         dir,
-        &format!("context set lab --endpoints far.invalid:{} --proxy socks5://{address}", cluster.control(1)),
+        &format!(
+            "context set lab --endpoints far.invalid:{} --proxy socks5://{}",
+            cluster.control(1),
+            address.replace(":p%40ss", "")
+        ),
         0,
         "saved",
     );
