@@ -194,7 +194,8 @@ fn load_in_process(runtime: &Runtime, disks: &Disks, clients: u64, size: &Size) 
         let warm = Operation::Load { per_second: 1_000, duration: Some(Pace::REAL.to_cluster(size.warm_up)) };
         session.request(warm, None).await.expect("the system under test should be running");
         let mut json = Vec::new();
-        let loaded = load::run(session, &parsed.load, &mut json, &mut std::io::sink(), &ShutdownSignal::never()).await;
+        let loaded =
+            load::run(session, &parsed.load, false, &mut json, &mut std::io::sink(), &ShutdownSignal::never()).await;
         loaded.expect("the load runs");
         guard.join().await;
         json

@@ -8,12 +8,17 @@ use std::process::ExitCode;
 
 use super::connect::contexts::TargetError;
 use super::errors::{ConfigError, NotAllowed, UnreachableError, UsageError};
+use crate::engine::plan::PlanError;
+use crate::machine::CommandSet;
 use crate::model::grammar::GrammarError;
+use crate::model::{Answer, ClusterView, Operation, RefusalCode};
 use crate::node::driver::HaltReason;
 use crate::recording::file::RecordingError;
 use crate::server::control::tokens::TokenError;
 use crate::server::host::HostError;
 use crate::session::ClusterError;
+use crate::session::handle::is_reached;
+use crate::session::outcome::OperationOutcome;
 use crate::transport::tls::TlsError;
 use crate::tui::TuiError;
 use crate::tui::theme::ThemeError;
@@ -22,7 +27,7 @@ use crate::tui::theme::ThemeError;
 #[repr(u8)]
 pub enum Exit {
     Success = 0,
-    /// A command or an expectation failed.
+    /// The answer is no: a key is missing, an operation is impossible, or an expectation failed.
     Failed = 1,
     /// `check` found a critical problem, such as a lost majority or stalled writes.
     Critical = 2,
@@ -30,11 +35,11 @@ pub enum Exit {
     Degraded = 3,
     /// `check --sysexits` found a critical problem, such as a lost majority or stalled writes.
     NoQuorum = 4,
-    /// No node responded in time.
+    /// The cluster did not answer or could not serve, and nothing was changed.
     Unreachable = 5,
     /// A drill was aborted, for example by one of its `abort_if` conditions.
     Aborted = 6,
-    /// A drill was inconclusive, because its fault was not verified or the cluster was unstable.
+    /// The result is unknown: a change may have taken effect, or a drill was inconclusive.
     Inconclusive = 7,
     /// The command line is invalid.
     Usage = 64,
@@ -94,7 +99,56 @@ impl Exit {
                 .or_else(headless)
                 .or_else(|| cause.downcast_ref::<io::Error>().map(Self::from_io_error))
         };
-        error.chain().find_map(exit).unwrap_or(Self::Failed)
+        error.chain().find_map(exit).unwrap_or(Self::Inconclusive)
+    }
+
+    /// Returns the exit code for a write or a read. Only the state machine can answer no.
+    pub(crate) fn from_outcome(outcome: &OperationOutcome, is_read: bool) -> Self {
+        use RefusalCode as Code;
+        match outcome {
+            // This lets scripts use `submit CAS` as a lock.
+            OperationOutcome::Ok { swapped: Some(false), .. } => Self::Failed,
+            OperationOutcome::Ok { .. } => Self::Success,
+            OperationOutcome::Info { code: Code::OtherCluster, .. } => Self::WrongIdentity,
+            OperationOutcome::Info { .. } if is_read => Self::Unreachable,
+            OperationOutcome::Info { .. } => Self::Inconclusive,
+            OperationOutcome::Fail { code, .. } => match code {
+                Code::Rejected if !is_read => Self::Failed,
+                Code::Rejected | Code::UnknownNode | Code::Invalid | Code::OutOfBounds | Code::Unsupported => {
+                    Self::Usage
+                }
+                Code::AccessDenied | Code::NotArmed => Self::Refused,
+                Code::NoSpace => Self::NoSpace,
+                Code::OtherCluster => Self::WrongIdentity,
+                _ => Self::Unreachable,
+            },
+        }
+    }
+
+    /// Returns the exit code for the answer to any operation, given the view after it.
+    pub(crate) fn from_answer(
+        operation: &Operation,
+        answer: &Answer,
+        view: &ClusterView,
+        commands: &dyn CommandSet,
+    ) -> Self {
+        if let Operation::Submit { .. } | Operation::Read { .. } = operation {
+            let outcome = OperationOutcome::from_result(Ok(answer.clone()), commands);
+            return Self::from_outcome(&outcome, matches!(operation, Operation::Read { .. }));
+        }
+        let is_wait = matches!(operation, Operation::Wait { .. });
+        match answer {
+            _ if answer.is_ok() => Self::Success,
+            Answer::TimedOut { .. } if is_wait && is_reached(view) => Self::Failed,
+            Answer::TimedOut { .. } if is_wait => Self::Unreachable,
+            Answer::Refused { code, .. } => match code {
+                RefusalCode::Unknown | RefusalCode::TimedOut => Self::Inconclusive,
+                RefusalCode::NoLeader | RefusalCode::Unreachable | RefusalCode::Busy => Self::Unreachable,
+                RefusalCode::OtherCluster => Self::WrongIdentity,
+                _ => Self::Failed,
+            },
+            _ => Self::Inconclusive,
+        }
     }
 
     /// Returns the exit code for a node that has halted.
@@ -125,6 +179,11 @@ impl Exit {
                 | TargetError::Name(_) => Self::Usage,
                 TargetError::File { .. } | TargetError::NoConfigPath | TargetError::Password(_) => Self::Configuration,
             });
+        }
+        match cause.downcast_ref() {
+            Some(PlanError::Unreachable(_)) => return Some(Self::Unreachable),
+            Some(PlanError::Refused(_)) => return Some(Self::Failed),
+            Some(PlanError::Other(_)) | None => {}
         }
         if cause.is::<TlsError>() {
             return Some(Self::Configuration);

@@ -288,7 +288,7 @@ impl FrontendArguments {
             // Plain mode has already waited for the cluster to stop, so a short timeout is enough.
             let halt_reason = tokio::time::timeout(RUNTIME_SHUTDOWN_TIMEOUT, guard.join()).await.ok().flatten();
             anyhow::Ok(match halt_reason {
-                Some(halt_reason) if matches!(plain_exit, Exit::Success | Exit::Failed) => {
+                Some(halt_reason) if !matches!(plain_exit, Exit::Violation | Exit::Io) => {
                     Exit::from_halt_reason(halt_reason)
                 }
                 _ => plain_exit,

@@ -31,6 +31,9 @@ impl Moment {
 /// while a timestamp such as `00:01.230` is in cluster time. The two time scales differ if the
 /// cluster's clock was slowed down or stopped.
 pub(super) fn parse_position(text: &str) -> Result<Seek, ValueError> {
+    if text.eq_ignore_ascii_case("end") {
+        return Ok(Seek::Last);
+    }
     let us = values::duration(text)?;
     Ok(if text.contains(':') && text.contains('.') {
         Seek::At(ClusterTime::from_micros(us))

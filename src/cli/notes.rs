@@ -36,11 +36,11 @@ pub(super) fn on_listing(operation: &Operation, value: &ReplyValue, commands: &d
     let prefix = if page.prefix.is_empty() { "''".to_owned() } else { argument(&page.prefix) };
     match entries.last() {
         Some((last, _)) if *more => Some(format!(
-            "note: there are more keys; the next page is: read LIST {prefix} {LIST_MAX} AFTER {}",
+            "note: there are more keys; --all lists them all, and the next page is: read LIST {prefix} {LIST_MAX} AFTER {}",
             argument(last)
         )),
         None if !page.prefix.is_empty() && page.after.is_none() => Some(format!(
-            "note: no key starts with {prefix}, which is a prefix and not a pattern or a file; `read LIST` lists all keys"
+            "note: no key starts with {prefix}, which is a prefix and not a pattern or a file; `read LIST --all` lists all keys"
         )),
         _ => None,
     }
@@ -52,7 +52,7 @@ pub(super) fn on_preview(answer: &Answer, commands: &dyn CommandSet) -> Option<&
     let ReplyValue::Entries { entries, more } = commands.reply_value(reply) else { return None };
     let is_cut = more || entries.len() > PREVIEW_ENTRIES;
     (is_cut && machine::is_default(commands))
-        .then_some("note: there are more keys; continue with AFTER and the last key, or use `raft-tui read LIST`")
+        .then_some("note: there are more keys; continue with AFTER and the last key, or use `raft-tui read LIST --all`")
 }
 
 fn argument(key: &[u8]) -> String {

@@ -73,8 +73,8 @@ enum EndReason {
 
 /// Runs a session until the input ends, `quit` completes, the output closes or `end` completes.
 ///
-/// Returns [`Exit::Violation`] after a safety violation, [`Exit::Failed`] if a command failed or
-/// got no response, and [`Exit::Io`] if the output could not be written.
+/// Returns [`Exit::Violation`] after a safety violation, [`Exit::Io`] if the output could not be
+/// written, and otherwise the code of the first command that failed.
 pub(crate) async fn run_plain<R, W>(
     session: Session,
     input: R,
@@ -107,7 +107,7 @@ where
         last_id: 0,
         last_event_number: 0,
         missed: 0,
-        failed: false,
+        failure: None,
         has_violation: false,
     };
     plain.print(first);
@@ -120,7 +120,7 @@ where
 struct PendingCommand {
     id: OperationId,
     input_line: InputLine,
-    is_quit: bool,
+    operation: Operation,
 }
 
 struct Plain {
@@ -140,7 +140,7 @@ struct Plain {
     last_id: OperationId,
     last_event_number: u64,
     missed: u64,
-    failed: bool,
+    failure: Option<Exit>,
     has_violation: bool,
 }
 
@@ -158,7 +158,7 @@ impl Plain {
                             return EndReason::Quit;
                         }
                     }
-                    None if matches!(self.pending, Some(PendingCommand { is_quit: true, .. })) => return EndReason::Quit,
+                    None if matches!(self.pending, Some(PendingCommand { operation: Operation::Quit, .. })) => return EndReason::Quit,
                     None => return EndReason::ClusterGone,
                 },
                 () = started(self.view.clone(), self.start_deadline), if self.held.is_some() => {
@@ -212,9 +212,8 @@ impl Plain {
         if takes_time && self.view.borrow().stopped {
             return self.refuse(&input_line, "the cluster's clock is stopped: `resume` first");
         }
-        let is_quit = operation == Operation::Quit;
         self.last_id += 1;
-        self.pending = Some(PendingCommand { id: self.last_id, input_line, is_quit });
+        self.pending = Some(PendingCommand { id: self.last_id, input_line, operation: operation.clone() });
         let judges_nodes = matches!(operation, Operation::Status | Operation::Why(_));
         let request = Request::new(self.last_id, operation);
         if judges_nodes && self.start_deadline.is_some() {
@@ -259,7 +258,7 @@ impl Plain {
     }
 
     fn refuse(&mut self, input_line: &InputLine, message: &str) {
-        self.failed = true;
+        self.failure.get_or_insert(Exit::Failed);
         self.print(self.form.rejection(input_line, message));
     }
 
@@ -283,11 +282,15 @@ impl Plain {
             }
             Observation::Branch { .. } => false,
             Observation::Answered { id, answer } => {
-                let Some(PendingCommand { input_line, is_quit, .. }) = self.pending.take_if(|command| command.id == id)
+                let Some(PendingCommand { input_line, operation, .. }) =
+                    self.pending.take_if(|command| command.id == id)
                 else {
                     return false;
                 };
-                self.failed |= !answer.is_success(self.commands) && !input_line.text.starts_with(TRY);
+                let exit = Exit::from_answer(&operation, &answer, &self.view.borrow(), self.commands);
+                if exit != Exit::Success && !input_line.text.starts_with(TRY) {
+                    self.failure.get_or_insert(exit);
+                }
                 self.print(match &answer {
                     Answer::Status(view) if self.mode == PlainMode::NoTerminal && !view.is_polled() => {
                         self.form.status_with_messages(view)
@@ -297,7 +300,7 @@ impl Plain {
                 if let Some(note) = notes::on_preview(&answer, self.commands) {
                     stdio::report(note);
                 }
-                is_quit && answer.is_ok()
+                operation == Operation::Quit && answer.is_ok()
             }
         }
     }
@@ -329,6 +332,7 @@ impl Plain {
         match ending {
             EndReason::InputEnded | EndReason::Interrupted | EndReason::OutputClosed => {
                 if let Some(PendingCommand { input_line, .. }) = self.pending.take() {
+                    self.failure.get_or_insert(Exit::Inconclusive);
                     self.refuse(&input_line, "interrupted before the response arrived");
                 }
                 // If the cluster does not stop in time, it stops when the process exits.
@@ -337,6 +341,7 @@ impl Plain {
             EndReason::ClusterGone => {
                 let input_line = self.pending.take().map(|command| command.input_line);
                 let input_line = input_line.unwrap_or_else(|| InputLine { line: 0, text: String::new() });
+                self.failure.get_or_insert(Exit::Inconclusive);
                 self.refuse(&input_line, "the cluster has stopped");
             }
             EndReason::Quit => {}
@@ -344,14 +349,14 @@ impl Plain {
         for line in self.repeats.finish() {
             self.print_event(line);
         }
-        let Self { lines, failed, has_violation, .. } = self;
+        let Self { lines, failure, has_violation, .. } = self;
         drop(lines);
         let written = timeout(write_timeout, writer).await;
         let broken_pipe = |error: &io::Error| error.kind() == io::ErrorKind::BrokenPipe;
         match written {
             _ if has_violation => Exit::Violation,
             Ok(Ok(Err(error))) if !broken_pipe(&error) => Exit::Io,
-            _ if failed => Exit::Failed,
+            _ if let Some(failure) = failure => failure,
             // The output was closed before the input ended. Report a failure, because the remaining
             // commands did not run.
             _ if ending == EndReason::OutputClosed => Exit::Io,

@@ -23,7 +23,7 @@ pub(super) fn lock(path: &Path) -> io::Result<File> {
 /// Edits the TOML file at `path`. `old` and `new` are the serialized settings before and after a
 /// change, and only their differences are written.
 pub(super) fn update(path: &Path, old: &str, new: &str) -> anyhow::Result<()> {
-    anyhow::ensure!(!output::is_stream(path), "it is not a regular file");
+    anyhow::ensure!(!output::is_stream(path), io::Error::other("it is not a regular file"));
     let text = if path.exists() { input::read_text(path, input::SETTINGS)? } else { String::new() };
     let (mut document, old, new): (DocumentMut, DocumentMut, DocumentMut) = (text.parse()?, old.parse()?, new.parse()?);
     let is_blank = document.is_empty();

@@ -8,15 +8,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
+use crate::check::history::Call;
 use crate::model::Operation;
 use crate::session::Session;
-use crate::session::outcome::OperationOutcome;
+use crate::session::outcome::{OperationOutcome, operation};
 
 /// The pause after a failed operation, which keeps a client from spinning.
 const FAILURE_BACKOFF: Duration = Duration::from_millis(10);
+
+/// The removal of keys is given up once none has been deleted for this long.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Chooses the operations of a load and records their outcomes.
 pub(crate) trait Workload: Send + Sync + 'static {
@@ -158,4 +164,26 @@ impl<W: Workload> Run<W> {
             }
         }
     }
+}
+
+/// Returns how many keys to read or delete at once, so that even thousands take only seconds.
+pub(crate) fn concurrency(keys: usize) -> usize {
+    (8 + keys / 64).min(256)
+}
+
+/// Deletes the keys of a load that has ended. Returns how many could not be deleted.
+pub(crate) async fn remove_keys(session: &Session, keys: Vec<Bytes>, request_timeout: Duration) -> usize {
+    let mut remaining = keys.len();
+    let requests =
+        stream::iter(keys).map(|key| session.request(operation(key, Call::Del, None), Some(request_timeout)));
+    let mut answers = requests.buffer_unordered(concurrency(remaining));
+
+    let mut deadline = Instant::now() + REMOVAL_TIMEOUT;
+    while let Ok(Some(answer)) = timeout_at(deadline, answers.next()).await {
+        if let OperationOutcome::Ok { .. } = OperationOutcome::from_result(answer, session.commands) {
+            remaining -= 1;
+            deadline = Instant::now() + REMOVAL_TIMEOUT;
+        }
+    }
+    remaining
 }

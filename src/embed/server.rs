@@ -199,7 +199,7 @@ impl ServerBuilder {
     /// Enables TLS 1.3 for peer and control connections.
     ///
     /// The arguments are PEM files with the cluster's CA certificate, this node's certificate and
-    /// its private key. `raft-tui certs` creates them for development.
+    /// its private key. `raft-tui certs` creates them.
     pub fn tls(mut self, ca: impl Into<PathBuf>, cert: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Self {
         self.config.tls = Some(TlsFiles { ca: ca.into(), cert: cert.into(), key: key.into() });
         self

@@ -60,6 +60,9 @@ pub trait StepRunner: Send {
 pub enum PlanError {
     #[error("{0}")]
     Unreachable(String),
+    /// The operation would be unsafe or is impossible, and was not attempted.
+    #[error("{0}")]
+    Refused(String),
     #[error(transparent)]
     Other(Box<dyn std::error::Error + Send + Sync>),
 }

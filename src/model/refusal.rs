@@ -12,6 +12,10 @@ use crate::raft::TransferError;
 /// The message for an operation that fails because there is no leader.
 pub(crate) const NO_LEADER: &str = "there is no leader; use `wait leader` to wait for one";
 
+/// The message for a load on a state machine for which any command could be harmful.
+pub(crate) const UNKNOWN_COMMANDS: &str =
+    "a load needs the key-value store, but this cluster runs a state machine of its own: use `submit`";
+
 /// The kind of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

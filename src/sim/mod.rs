@@ -56,7 +56,7 @@ pub(crate) use network::MessageLabel;
 pub(crate) use observers::{
     Intervention, InterventionStage, ProcessStatus, ReportedCluster, StallRemedy, WriteProgress,
 };
-pub(crate) use plan::RunPlan;
+pub(crate) use plan::{EVENTS_MAX, RunPlan};
 pub use plan::{Limits, Profile};
 #[cfg(test)]
 pub(crate) use trace::TurnReport;

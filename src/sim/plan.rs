@@ -147,6 +147,9 @@ pub(crate) struct RunPlan {
 pub(super) const MS: u64 = 1000;
 pub(super) const SECOND: u64 = 1_000_000;
 
+/// The largest value of [`Limits::events`]. More seeds find more than longer runs do.
+pub(crate) const EVENTS_MAX: u64 = 200_000;
+
 /// Draws a number between `low` and `high` from a roughly log-uniform distribution.
 pub(super) fn log_uniform(rng: &mut Rng, low: u64, high: u64) -> u64 {
     let octaves = u64::from((high / low).ilog2()) + 1;
@@ -175,7 +178,7 @@ impl RunPlan {
         // Estimate the event rate. An idle node has 100 ticks a second, plus heartbeats and
         // replies.
         let per_second = nodes * 150 + clients * (2 * nodes + 6) * (SECOND / (think_us + 20 * MS)).min(60);
-        let faults_us = (limits.events.unwrap_or(12_000) * SECOND / per_second).clamp(2 * SECOND, 120 * SECOND);
+        let faults_us = (limits.events.unwrap_or(12_000) * SECOND / per_second).max(2 * SECOND);
         let snapshot_us = if shape.chance(1, 4) { log_uniform(&mut shape, MS, 500 * MS) } else { 30 * MS };
         let disk = draw_disk(&mut shape);
         let mut sessions = root.fork(Stream::Sessions as u64);

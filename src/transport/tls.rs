@@ -52,7 +52,7 @@ pub enum TlsError {
         source: io::Error,
     },
     /// A file does not contain a PEM certificate or key.
-    #[error("{path} has no {wanted} in PEM format: {reason}; `raft-tui certs` creates them for development")]
+    #[error("{path} has no {wanted} in PEM format: {reason}; `raft-tui certs` creates them")]
     Pem {
         path: PathBuf,
         /// What the file should contain: "certificate" or "private key".

@@ -85,7 +85,7 @@ pub(crate) fn run(arguments: &CertsArguments, out: &mut dyn Write) -> anyhow::Re
         Some(last) if *last != NodeId(1) => format!("n1.{extension} to {last}.{extension}"),
         Some(_) | None => format!("n1.{extension}"),
     };
-    writeln!(out, "In {}, for development only, valid until {}:", dir.display(), expiry_year())?;
+    writeln!(out, "In {}, valid until {}:", dir.display(), expiry_year())?;
     writeln!(out, "  ca.pem               the CA's certificate, for every node and console (--tls-ca)")?;
     writeln!(out, "  ca.key               signs certificates: do not copy it to nodes")?;
     writeln!(out, "  {:<20} each node's certificate (--tls-cert)", node_files("pem"))?;

@@ -23,7 +23,7 @@ use super::outcome::{OperationOutcome, operation};
 use super::{Endpoints, ShutdownSignal};
 use crate::check::history::{self, HistoryEvent, HistoryRecord, InvalidRecord};
 use crate::cli::Exit;
-use crate::cli::errors::with_causes;
+use crate::cli::errors::{NotAllowed, with_causes};
 use crate::cli::plain::{ReadLine, read_lines};
 use crate::insight::report::VERSION;
 use crate::machine;
@@ -32,7 +32,8 @@ use crate::model::{Operation, ReadLevel, RefusalCode, Refused};
 use crate::raft::NodeId;
 use crate::session::{ClusterError, Session};
 use crate::util::codec::describe_json_error;
-use crate::util::text::sanitize_str;
+use crate::util::text::{clip, sanitize_str};
+use crate::util::units::counted;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Example:
@@ -43,7 +44,10 @@ Operations are set, get, del, cas, incr and list; the fields are op, f, k, a,
 after, limit, via, level and timeout_ms. See docs/reference/formats.md.
 
 Operations run concurrently, in no particular order. To order two, wait for the
-result of the first.";
+result of the first.
+
+Exit codes: 0 every operation succeeded; 1 some did not, and standard error has
+their count; 76 another cluster has replaced this one; 77 access was denied.";
 
 /// The maximum number of concurrent operations. Reading pauses at this limit.
 const IN_FLIGHT_MAX: usize = 1_024;
@@ -79,12 +83,11 @@ struct ParsedRequest {
 
 /// Returns `session` if its cluster runs the key-value store, and fails otherwise.
 fn check_supported(session: Session) -> anyhow::Result<Session> {
-    anyhow::ensure!(
-        machine::is_default(session.commands),
-        "`client` works only with the key-value store, but this cluster runs the state machine `{}`: use \
-         `submit`",
-        sanitize_str(session.commands.name())
+    let name = sanitize_str(session.commands.name());
+    let message = format!(
+        "`client` works only with the key-value store, but this cluster runs the state machine `{name}`: use `submit`"
     );
+    anyhow::ensure!(machine::is_default(session.commands), NotAllowed(message));
     Ok(session)
 }
 
@@ -154,6 +157,43 @@ async fn locked_out(mut connected: watch::Receiver<Option<Connected>>) -> Cluste
     }
 }
 
+/// Counts the input lines by how they ended.
+#[derive(Default)]
+struct Totals {
+    ok: usize,
+    failed: usize,
+    unknown: usize,
+    invalid: usize,
+    first_reason: Option<String>,
+}
+
+impl Totals {
+    fn add(&mut self, outcome: &OperationOutcome) {
+        let (count, reason) = match outcome {
+            OperationOutcome::Ok { .. } => return self.ok += 1,
+            OperationOutcome::Fail { reason, .. } => (&mut self.failed, reason),
+            OperationOutcome::Info { reason, .. } => (&mut self.unknown, reason),
+        };
+        *count += 1;
+        self.first_reason.get_or_insert_with(|| reason.clone());
+    }
+
+    fn add_invalid(&mut self, line: u64, message: &str) {
+        self.invalid += 1;
+        self.first_reason.get_or_insert_with(|| format!("line {line}: {}", sanitize_str(message)));
+    }
+
+    /// Counts what did not succeed, if anything.
+    fn summary(&self) -> Option<String> {
+        let Self { ok, failed, unknown, invalid, .. } = self;
+        let not_ok = failed + unknown + invalid;
+        let all = counted(ok + not_ok, "operation", "operations");
+        (not_ok > 0).then(|| {
+            format!("{not_ok} of {all} did not succeed ({failed} failed, {unknown} unknown, {invalid} invalid)")
+        })
+    }
+}
+
 /// Responds to input lines until the input ends, shutdown is requested, or the session is locked out.
 /// Lines are accepted while `connecting` is still pending. `refusal` has the error of its last attempt;
 /// if that is `Busy`, lines fail at once.
@@ -163,6 +203,7 @@ pub async fn run(
     arguments: &ClientArguments,
     input: impl AsyncBufRead + Send + Unpin + 'static,
     out: &mut dyn Write,
+    err: &mut dyn Write,
     end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
     let default_timeout = arguments.endpoints.timeout_or_default();
@@ -173,7 +214,7 @@ pub async fn run(
     let (read, mut lines) = mpsc::channel(LINES_AHEAD);
     let reader = tokio::spawn(read_lines(input, read, "write other bytes as {\"b64\":\"…\"}, in base64"));
     let mut in_flight: JoinSet<(Value, OperationOutcome)> = JoinSet::new();
-    let mut exit = Exit::Success;
+    let mut totals = Totals::default();
     let mut connect_error = None;
     let mut reading = true;
     let mut ending = false;
@@ -186,7 +227,6 @@ pub async fn run(
                 // Stop reading, but still respond to the lines that were already read.
                 reader.abort();
                 ending = true;
-                exit = Exit::Failed;
             }
             error = &mut locked_out, if !ending => {
                 reader.abort();
@@ -204,10 +244,10 @@ pub async fn run(
                 connect.send_replace(Some(session));
             }
             Some(ended) = in_flight.join_next(), if !in_flight.is_empty() => {
-                if let Ok((op, outcome)) = ended {
-                    writeln!(out, "{}", outcome.line(&op))?;
-                    out.flush()?;
-                }
+                let (op, outcome) = ended?;
+                totals.add(&outcome);
+                writeln!(out, "{}", outcome.line(&op))?;
+                out.flush()?;
             }
             line = lines.recv(), if reading && in_flight.len() < IN_FLIGHT_MAX => {
                 let requested = match line {
@@ -222,7 +262,7 @@ pub async fn run(
                 match requested {
                     Ok(requested) => drop(in_flight.spawn(requester.clone().run(requested))),
                     Err((line, (op, message))) => {
-                        exit = Exit::Failed;
+                        totals.add_invalid(line, &message);
                         writeln!(out, "{}", error_line(&op, line, &message))?;
                         out.flush()?;
                     }
@@ -230,6 +270,16 @@ pub async fn run(
             }
         }
     }
+
+    let summary = totals.summary();
+    if let Some(summary) = &summary {
+        // The caller prints a connection error, which is then the reason for all.
+        match &totals.first_reason {
+            Some(reason) if connect_error.is_none() => writeln!(err, "raft-tui: {summary}; the first: {reason}")?,
+            _ => writeln!(err, "raft-tui: {summary}")?,
+        }
+    }
+    let exit = if summary.is_some() || ending { Exit::Failed } else { Exit::Success };
     connect_error.map_or(Ok(exit), Err)
 }
 
@@ -287,7 +337,29 @@ fn parse_request(line: &str, default_timeout: Duration) -> Result<ParsedRequest,
         .map_err(|message| (op, message))
 }
 
+/// Refuses an unknown operation, and a field that the operation would ignore.
+fn check_names(fields: &Value) -> Result<(), String> {
+    let f = fields["f"].as_str().unwrap_or_default();
+    let own: &[&str] = match f {
+        "get" | "del" => &[],
+        "set" | "cas" | "incr" => &["a"],
+        "list" => &["after", "limit"],
+        _ => return Err("the field `f` must be get, set, del, cas, incr or list".into()),
+    };
+    let known = [&["op", "f", "k"], own, &["via", "level", "timeout_ms"]].concat();
+    for (name, value) in fields.as_object().into_iter().flatten() {
+        // Programs often write all fields of a record, and leave the unused ones null.
+        let is_unused = value.is_null() && ["a", "after", "limit"].contains(&name.as_str());
+        if !known.contains(&name.as_str()) && !is_unused {
+            let name = clip(&sanitize_str(name), 40);
+            return Err(format!("`{f}` has no field `{name}`; its fields are {}", known.join(", ")));
+        }
+    }
+    Ok(())
+}
+
 fn read_fields(fields: &mut Value, default_timeout: Duration) -> Result<(Operation, Duration), String> {
+    check_names(fields)?;
     let time_limit = match &fields["timeout_ms"] {
         Value::Null => default_timeout,
         given => given
@@ -312,9 +384,6 @@ fn read_fields(fields: &mut Value, default_timeout: Duration) -> Result<(Operati
     };
     if fields["f"] == "list" {
         return Ok((Operation::Read { query: read_page(fields)?.encode(), via, level: requested }, time_limit));
-    }
-    if !fields["f"].as_str().is_some_and(|f| ["get", "set", "del", "cas", "incr"].contains(&f)) {
-        return Err("the field `f` must be get, set, del, cas, incr or list".into());
     }
     // Requests have the same fields as history records, so reuse the history parser.
     fields["e"] = "invoke".into();

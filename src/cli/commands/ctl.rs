@@ -23,7 +23,8 @@ use crate::machine::{self, CommandSet, PlainText};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
 use crate::model::{
-    Access, Answer, Capabilities, ClusterView, Hosting, MemberPlan, NodeView, Operation, RefusalCode, RunState, policy,
+    Access, Answer, Capabilities, ClusterView, Hosting, MemberPlan, NodeView, Operation, RefusalCode, Refused,
+    RunState, policy,
 };
 use crate::server::control::leases::TTL_MS_MAX;
 use crate::session::handle::is_reached;
@@ -43,7 +44,8 @@ pub(crate) const EXAMPLE: &str = "Examples:
 
 On etcd: transfer, member add|promote|remove|replace, defrag, reclaim.
 Faults expire when this command exits; --hold keeps it running.
-Exit codes: 0 done; 1 an operation failed; 64 unknown operation; 77 not allowed.";
+Exit codes: 0 done; 1 impossible, or a wait ran out; 5 no node or no leader was
+reached; 7 it may still take effect; 64 unknown operation; 77 not allowed.";
 
 /// The maximum length of a script, which is parsed completely before it runs.
 pub const SCRIPT_LINES_MAX: usize = 1_000_000;
@@ -70,8 +72,8 @@ pub struct CtlArguments {
     #[arg(long)]
     pub dry_run: bool,
 
-    /// Cluster name; required if `member force` leaves too few running voters and, on etcd, for `reclaim` or changes
-    /// in production
+    /// Cluster name; required if `member force` leaves too few running voters, for `load` in production and, on etcd,
+    /// for `reclaim` or changes in production
     #[arg(long, value_name = "NAME")]
     pub confirm: Option<String>,
 
@@ -278,6 +280,12 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
         );
         return Err(GrammarError { message, offset: 0 }.into());
     }
+    if view.session.hosting == Hosting::Attached
+        && arguments.hold > Some(Duration::from_millis(TTL_MS_MAX))
+        && let Some(text) = trailing_fault(plan)
+    {
+        return Err(UsageError(format!("`{text}` can last 10m at most: shorten --hold")).into());
+    }
     Ok(())
 }
 
@@ -354,6 +362,11 @@ pub async fn run(
         return print_forecasts(&plan, &view, session.capabilities, arguments.output.output, out);
     }
     check(&plan, &view, arguments)?;
+    if plan.iter().any(|(_, operation)| matches!(operation, Operation::Load { .. }))
+        && arguments.endpoints.resolve().is_ok_and(|target| target.cluster.production)
+    {
+        super::load::check_confirmed(&session.settled(timeout).await.name, arguments.confirm.as_deref())?;
+    }
     if let Some(reason) = &arguments.arm {
         session.arm(access(&plan), reason, timeout).await.map_err(arming_error)?;
     }
@@ -381,7 +394,7 @@ pub async fn run(
         }
         let forecast = forecast_document(&session.latest(), &operation);
         let answer = tokio::select! {
-            answer = send_operation(&session, &input_line, operation, &arguments.endpoints) => answer,
+            answer = send_operation(&session, &input_line, operation.clone(), &arguments.endpoints) => answer,
             () = end.requested() => Err(NoReply::OutcomeUnknown),
         };
         if let Ok(answer) = &answer
@@ -389,25 +402,15 @@ pub async fn run(
         {
             writeln!(err, "{note}")?;
         }
-        let (line, succeeded) = match answer {
-            Ok(answer) => (
-                form.response_with_forecast(forecast, &input_line, &answer, session.commands),
-                answer.is_success(session.commands),
-            ),
-            Err(NoReply::OutcomeUnknown) => (
-                form.response(
-                    &input_line,
-                    &Answer::TimedOut { message: no_response_message(end).to_owned() },
-                    session.commands,
-                ),
-                false,
-            ),
-            Err(NoReply::NotSent) => (form.rejection(&input_line, "the cluster has stopped"), false),
-        };
-        writeln!(out, "{line}")?;
+        let answer = answer.unwrap_or_else(|no_reply| match no_reply {
+            NoReply::OutcomeUnknown => Answer::TimedOut { message: no_response_message(end).to_owned() },
+            NoReply::NotSent => Refused::new(RefusalCode::Unreachable, "the cluster has stopped").into(),
+        });
+        writeln!(out, "{}", form.response_with_forecast(forecast, &input_line, &answer, session.commands))?;
         out.flush()?;
-        if !succeeded {
-            return Ok(Exit::Failed);
+        let exit = Exit::from_answer(&operation, &answer, &session.latest(), session.commands);
+        if exit != Exit::Success {
+            return Ok(exit);
         }
     }
     // The faults remain active for as long as the command stays connected.

@@ -23,7 +23,7 @@ pub(crate) const EXAMPLE: &str = "Examples:
 
 The cluster is not changed.
 Exit codes: 0 a forecast was printed; 1 the operation has no effect or would be
-refused; 5 no node was reached; 64 unknown operation.";
+refused; 5 no node or no leader was reached; 64 unknown operation.";
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct ForecastArguments {
@@ -57,9 +57,11 @@ pub(crate) async fn run(
     }
     let operation = arguments.parse(&view)?;
     let Some(forecast) = insight::forecast(&view, &operation) else {
-        let message =
-            if view.leader().is_none() { NO_LEADER } else { "the operation has no effect or would be refused" };
-        writeln!(err, "{message}")?;
+        if view.leader().is_none() {
+            writeln!(err, "{NO_LEADER}")?;
+            return Ok(Exit::Unreachable);
+        }
+        writeln!(err, "the operation has no effect or would be refused")?;
         return Ok(Exit::Failed);
     };
     let document = || ForecastDocument::of(&view, &forecast);

@@ -129,7 +129,8 @@ fn analyze(paths: &[PathBuf], window: Window) -> anyhow::Result<Report> {
 }
 
 fn save(report: &Report, path: &Path) -> anyhow::Result<()> {
-    anyhow::ensure!(!report.trace.is_empty(), "nothing to save: these logs show no leader and no change of role");
+    let message = "nothing to save: these logs show no leader and no change of role";
+    anyhow::ensure!(!report.trace.is_empty(), io::Error::new(io::ErrorKind::InvalidData, message));
     let mut traces = Traces::default();
     traces.name = path.file_stem().map(|name| safe(&name.to_string_lossy()));
     for line in &report.trace {

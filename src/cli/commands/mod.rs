@@ -239,6 +239,8 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 const ATTACH_GRACE: Duration = Duration::from_secs(1);
 /// How long a command may keep running after a termination signal.
 const SIGNAL_GRACE: Duration = Duration::from_secs(5);
+/// `load` may have keys to remove first.
+const LOAD_SIGNAL_GRACE: Duration = Duration::from_mins(1);
 
 /// The session options that differ between subcommands.
 #[derive(Clone, Copy, Debug, Default)]
@@ -464,14 +466,15 @@ impl Headless {
         }
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
         let command = async {
-            let end = shutdown_on_signal(SIGNAL_GRACE, Exit::Io)?;
+            let grace = if matches!(self, Self::Load(_)) { LOAD_SIGNAL_GRACE } else { SIGNAL_GRACE };
+            let end = shutdown_on_signal(grace, Exit::Io)?;
             let (endpoints, access) = self.endpoints();
             let access = match (self, &script) {
                 (Self::Ctl(arguments), Some(script)) if !arguments.dry_run => script.access(),
                 _ => access,
             };
             if let Self::Client(arguments) = self {
-                return run_client(arguments, access, out, &end).await;
+                return run_client(arguments, access, out, err, &end).await;
             }
             if let Self::Watch(arguments) = self
                 && let Some(directory) = &arguments.record
@@ -497,7 +500,9 @@ impl Headless {
                 Self::Submit(arguments) => submit::submit(session, arguments, out, err).await,
                 Self::Read(arguments) => submit::read(session, arguments, out, err).await,
                 Self::Ctl(arguments) => ctl::run(session, arguments, &script.unwrap_or_default(), out, err, &end).await,
-                Self::Load(arguments) => load::run(session, arguments, out, err, &end).await,
+                Self::Load(arguments) => {
+                    load::run(session, arguments, endpoints.resolve()?.cluster.production, out, err, &end).await
+                }
                 Self::Snapshot(arguments) => snapshot::save(session, arguments, out, &end).await,
                 Self::Client(_)
                 | Self::UpgradeCheck(_)
@@ -550,6 +555,7 @@ async fn run_client(
     arguments: &client::ClientArguments,
     access: Access,
     out: &mut dyn Write,
+    err: &mut dyn Write,
     end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
     let mut guard = None;
@@ -578,7 +584,8 @@ async fn run_client(
     };
     let input = tokio::io::BufReader::new(tokio::io::stdin());
     let result =
-        Box::pin(until_stdout_closes(client::run(connecting, refusals, arguments, input, out, end), Exit::Io)).await;
+        Box::pin(until_stdout_closes(client::run(connecting, refusals, arguments, input, out, err, end), Exit::Io))
+            .await;
     if let Some(guard) = guard {
         wait_for_shutdown(guard).await;
     }

@@ -16,7 +16,7 @@ use crate::cli::Exit;
 use crate::cli::connect::contexts::TargetError;
 use crate::cli::connect::route;
 use crate::cli::connect::{ClusterTarget, TokenChoice};
-use crate::cli::errors::{NotAllowed, UnreachableError, with_causes};
+use crate::cli::errors::{NotAllowed, with_causes};
 use crate::cli::shutdown::shutdown_on_signal;
 use crate::engine::EngineDescriptor;
 use crate::engine::dial::KubeCluster;
@@ -32,7 +32,8 @@ pub(crate) const UPGRADE_EXAMPLE: &str = "Examples:
   raft-tui upgrade-check --endpoints etcd://10.0.0.1:2379 --dry-run
   raft-tui upgrade-check --preset kubeadm --access operator --arm 'before 3.6'
 
-Exit codes: 0 the stored membership is correct; 1 it is not; 77 not allowed.";
+Exit codes: 0 the stored membership is correct; 1 it is not; 5 or 7 it could not
+be checked; 77 not allowed.";
 
 /// The flags for plans that only read from the cluster.
 #[derive(Clone, Debug, Default, Args)]
@@ -142,7 +143,12 @@ fn unsupported() -> TargetError {
 pub(super) async fn upgrade_check(arguments: &UpgradeCheckArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
     let UpgradeCheckArguments { plan, output, endpoints } = arguments;
     let operation = require(endpoints, PlanRequest::UpgradeCheck)?;
-    run(&*operation, endpoints, plan.approval(), output.output, out).await
+    let result = run(&*operation, endpoints, plan.approval(), output.output, out).await;
+    // The code of a refusal would say that the stored membership is wrong.
+    result.map_err(|error| match error.downcast_ref() {
+        Some(PlanError::Refused(_)) => anyhow::anyhow!(with_causes(&error)),
+        _ => error,
+    })
 }
 
 /// Returns what `why` would find, or `None` if no session can be opened. The planner then reports
@@ -177,7 +183,7 @@ pub(super) async fn run(
     options.dialer.prepare(&options.addresses).await;
     let kube_cluster = route::kube_cluster(&target, endpoints.timeout)?;
     let (findings, concerns) = diagnose(endpoints).await.unzip();
-    let (mut plan, mut runner) = operation.plan(options, concerns.unwrap_or_default()).await.map_err(with_exit_code)?;
+    let (mut plan, mut runner) = operation.plan(options, concerns.unwrap_or_default()).await?;
     if findings.is_none() {
         plan.notes.push("the cluster could not be diagnosed, so a slow member may be chosen".to_owned());
     }
@@ -191,13 +197,13 @@ pub(super) async fn run(
         approval.check(&plan, &target)?;
     }
 
-    let end = shutdown_on_signal(SIGNAL_GRACE, Exit::Failed)?;
+    let end = shutdown_on_signal(SIGNAL_GRACE, Exit::Inconclusive)?;
     let step_count = if approval.dry_run { 0 } else { plan.steps.len() };
     let mut results = Vec::new();
     let mut failure = None;
     for index in 0..step_count {
         let result = tokio::select! {
-            result = runner.run_step(index) => result.map_err(with_exit_code),
+            result = runner.run_step(index) => result.map_err(anyhow::Error::from),
             () = end.requested() => Err(anyhow::anyhow!("interrupted; the step may still take effect")),
         };
         match result.with_context(|| format!("stopped at step {} of {step_count}", index + 1)) {
@@ -260,11 +266,4 @@ fn print(
     findings.iter().try_for_each(|finding| writeln!(out, "{}", finding.with_label()))?;
     plan.notes.iter().map(String::as_str).chain(plan.risk).try_for_each(|note| writeln!(out, "Note: {note}"))?;
     out.flush()
-}
-
-fn with_exit_code(error: PlanError) -> anyhow::Error {
-    match error {
-        PlanError::Unreachable(message) => UnreachableError(message).into(),
-        PlanError::Other(_) => error.into(),
-    }
 }

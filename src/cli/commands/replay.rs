@@ -13,6 +13,7 @@ use super::trace_check;
 use super::{Output, OutputArguments};
 use crate::check::traces::TraceChecker;
 use crate::cli::Exit;
+use crate::cli::errors::UsageError;
 use crate::cli::frontend::AppearanceArguments;
 use crate::cli::lines::LineFormat;
 use crate::cli::moment::Moment;
@@ -28,7 +29,7 @@ use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::text::{sanitize_str, utc};
 use crate::util::time::{ClusterTime, UnixTime};
-use crate::util::units::{clock, duration};
+use crate::util::units::{clock, duration, exact_duration};
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -58,7 +59,7 @@ pub struct ReplayArguments {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["at", "plain"])]
     pub save: Option<PathBuf>,
 
-    /// Show one moment. An offset (90s) or event timestamp (00:01.230) always prints the status and exits. A clock
+    /// Show one moment. An offset (90s), event timestamp (00:01.230) or `end` always prints the status and exits. A clock
     /// time (03:12:45 in UTC, or 2026-03-01T04:12+01:00) opens the dashboard there, but prints the status
     /// with -o json or without a terminal
     #[arg(long, value_name = "TIME", value_parser = Moment::parse)]
@@ -114,14 +115,16 @@ fn recording_from_traces(paths: &[PathBuf]) -> anyhow::Result<Recording> {
     Ok(traces.into_recording())
 }
 
-/// Warns if a recording ends before `at`.
-pub(in crate::cli) fn warn_if_past_end(recording: &Recording, at: Seek) {
+/// Fails if a recording ends before `at`, because another moment would mislead.
+pub(in crate::cli) fn check_recorded(recording: &Recording, at: Seek) -> Result<(), UsageError> {
     let (first_ms, last_ms) = recording.span_ms();
     let length_ms = last_ms - first_ms;
     let last_at = recording.blocks.last().map_or(ClusterTime::ZERO, |block| block.last_at);
     if matches!(at, Seek::By(ms) if ms.unsigned_abs() > length_ms) || matches!(at, Seek::At(time) if time > last_at) {
-        crate::cli::stdio::warn(&format!("the recording lasts only {}; showing its end", duration(length_ms * 1_000)));
+        let length = exact_duration(length_ms * 1_000);
+        return Err(UsageError(format!("the recording lasts only {length}: choose an earlier time, or --at end")));
     }
+    Ok(())
 }
 
 /// Prints an event. One from a directory needs a clock time, because cluster time restarts with the
@@ -191,7 +194,7 @@ pub(crate) fn run(arguments: &ReplayArguments, out: &mut dyn Write) -> anyhow::R
         return Ok(Exit::Success);
     }
     if let Some(at) = at.filter(|_| prints || !is_clock_time) {
-        warn_if_past_end(&recording, at);
+        check_recorded(&recording, at)?;
         write_status(&Replay::status_at(&recording, at), output, out)?;
         return Ok(Exit::Success);
     }

@@ -146,7 +146,13 @@ pub(crate) fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Re
             let scenes = find(scenes)?;
             let theme = Theme::built_in("dark", Depth::True);
             let image = simulate(*seed, async |session| animation::record(session, scenes, &theme).await)?;
-            out.write_all(image.map_err(|message| anyhow::anyhow!("a step did not finish: {message}"))?.as_bytes())?;
+            match image {
+                Ok(image) => out.write_all(image.as_bytes())?,
+                Err(message) => {
+                    crate::cli::stdio::report(&format!("a step did not finish: {message}"));
+                    return Ok(Exit::Failed);
+                }
+            }
         }
         SceneAction::Check { scenes, seeds, seed } => {
             let scenes = Arc::new(find(scenes)?);

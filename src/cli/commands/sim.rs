@@ -24,7 +24,7 @@ use crate::engine::native::{self, RunScript, SeedPlan, Spec};
 use crate::insight::report::VERSION;
 use crate::sim::mutants::CATALOG;
 use crate::sim::swarm::{self, Shrunk, SwarmTotals};
-use crate::sim::{Limits, Profile, RunPlan, RunReport, Situation, World};
+use crate::sim::{EVENTS_MAX, Limits, Profile, RunPlan, RunReport, Situation, World};
 use crate::util::sync::lock;
 use crate::util::text::nearest;
 
@@ -89,7 +89,7 @@ pub struct SimArguments {
     pub nodes: Option<u64>,
 
     /// Approximate number of events before faults stop
-    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u64).range(100..))]
+    #[arg(long, value_name = "100..200000", value_parser = clap::value_parser!(u64).range(100..=EVENTS_MAX))]
     pub events: Option<u64>,
 
     /// Kinds of faults to inject [default: everything; with --screen, no faults or clients]

@@ -248,10 +248,7 @@ pub(crate) async fn save(
         BackupError::File(error) => ClusterError::Stores(error).into(),
         BackupError::Refused(refused) => match refused.code {
             RefusalCode::AccessDenied => anyhow::Error::from(NotAllowed(refused.message)),
-            RefusalCode::NoLeader | RefusalCode::Unreachable | RefusalCode::NotRunning | RefusalCode::NotReady => {
-                UnreachableError(format!("no backup was taken: {}", refused.message)).into()
-            }
-            _ => anyhow::anyhow!("no backup was taken: {}", refused.message),
+            _ => UnreachableError(format!("no backup was taken: {}", refused.message)).into(),
         },
     })?;
     spool.drain()?;

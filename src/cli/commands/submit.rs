@@ -9,14 +9,16 @@ use clap::Args;
 
 use super::outcome::OperationOutcome;
 use super::{Endpoints, Output, OutputArguments};
-use crate::cli::errors::NotAllowed;
+use crate::check::history::text;
+use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::{Exit, notes};
-use crate::machine::kv::print_word;
+use crate::machine::kv::{LIST_MAX, Query, print_word};
 use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Answer, Operation, ReadLevel, RefusalCode, values};
 use crate::raft::NodeId;
 use crate::session::Session;
+use crate::util::units::counted;
 
 /// The examples at the end of `--help`.
 pub(crate) const SUBMIT_EXAMPLE: &str = "Examples:
@@ -24,19 +26,19 @@ pub(crate) const SUBMIT_EXAMPLE: &str = "Examples:
   raft-tui submit INCR hits --via n2
   raft-tui submit CAS city NONE Oslo -o json
 
-Exit codes: 0 applied; 1 not applied, not swapped, or unknown (the message says
-which); 5 no node responded.";
+Exit codes: 0 applied; 1 not swapped, or rejected by the state machine; 5 not
+applied, so it is safe to retry; 7 it may still be applied; 75 no space.";
 
 /// The examples at the end of `--help`.
 pub(crate) const READ_EXAMPLE: &str = "Examples:
   raft-tui read city
   raft-tui read LIST user/ -o json
   raft-tui read LIST user/ 1000 AFTER user/0999
+  raft-tui read LIST --all > keys.jsonl
   raft-tui read photo --raw > photo.png
   raft-tui read city --level local --via n3
 
-Exit codes: 0 read; 1 the key does not exist or the read failed (the message
-says which); 5 no node responded.";
+Exit codes: 0 read; 1 the key does not exist; 5 the cluster did not answer.";
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct SubmitArguments {
@@ -76,6 +78,10 @@ pub struct ReadArguments {
     /// Print the raw value without a trailing newline
     #[arg(long, conflicts_with = "output")]
     pub raw: bool,
+
+    /// With LIST, read every page, and print each key as a line that `raft-tui client` takes
+    #[arg(long, conflicts_with = "raw")]
+    pub all: bool,
 
     #[command(flatten)]
     pub endpoints: Endpoints,
@@ -138,6 +144,9 @@ pub(crate) async fn read(
     for note in notes::on_words(&arguments.query, &operation, session.commands) {
         writeln!(err, "{note}")?;
     }
+    if arguments.all {
+        return print_all(&session, operation, arguments, out, err).await;
+    }
     let reply = session.request(operation.clone(), Some(arguments.endpoints.timeout_or_default())).await;
     let outcome = OperationOutcome::from_result(reply, session.commands);
     let options = PrintOptions { output: arguments.output.output, raw: arguments.raw, is_read: true };
@@ -148,6 +157,54 @@ pub(crate) async fn read(
         writeln!(err, "{note}")?;
     }
     Ok(exit)
+}
+
+/// Prints a listing from its first page to its last, as the `set` operations that restore it.
+async fn print_all(
+    session: &Session,
+    first: Operation,
+    arguments: &ReadArguments,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> anyhow::Result<Exit> {
+    let usage = || UsageError("--all lists the keys of the key-value store: write `read LIST [PREFIX] --all`".into());
+    let Operation::Read { query, via, level } = first else { return Err(usage().into()) };
+    let mut page = match Query::decode(&query) {
+        Ok(Query::Page(page)) if machine::is_default(session.commands) => page,
+        _ => return Err(usage().into()),
+    };
+    page.limit = LIST_MAX;
+
+    let mut count = 0_usize;
+    loop {
+        let read = Operation::Read { query: page.encode(), via, level };
+        let reply = session.request(read, Some(arguments.endpoints.timeout_or_default())).await;
+        let outcome = OperationOutcome::from_result(reply, session.commands);
+        let (entries, more) = match &outcome {
+            OperationOutcome::Ok { value: ReplyValue::Entries { entries, more }, .. } => (entries, *more),
+            OperationOutcome::Ok { .. } => anyhow::bail!("the reply to a listing has no entries"),
+            OperationOutcome::Fail { reason, .. } | OperationOutcome::Info { reason, .. } => {
+                writeln!(
+                    err,
+                    "read failed after {}, so the output is incomplete: {reason}",
+                    counted(count, "key", "keys")
+                )?;
+                return Ok(Exit::from_outcome(&outcome, true));
+            }
+        };
+
+        let mut lines = Vec::new();
+        for (key, value) in entries {
+            count += 1;
+            writeln!(lines, r#"{{"op":{count},"f":"set","k":{},"a":{}}}"#, text(key), text(value))?;
+        }
+        out.write_all(&lines)?;
+
+        match entries.last() {
+            Some((last, _)) if more => page.after = Some(last.clone()),
+            _ => return Ok(Exit::Success),
+        }
+    }
 }
 
 /// The options for printing an outcome.
@@ -177,18 +234,14 @@ fn print_outcome(
             _ => writeln!(out, "{}", commands.print_reply(reply))?,
         },
         OperationOutcome::Ok { .. } => {}
-        OperationOutcome::Fail { reason: message, .. } if is_read => writeln!(err, "read failed: {message}")?,
+        OperationOutcome::Fail { reason, .. } | OperationOutcome::Info { reason, .. } if is_read => {
+            writeln!(err, "read failed: {reason}")?
+        }
         OperationOutcome::Fail { reason: message, .. } => writeln!(err, "failed without any effect: {message}")?,
         OperationOutcome::Info { reason: message, .. } => {
             writeln!(err, "outcome unknown, it may still be applied: {message}")?;
         }
     }
-    let is_done = match outcome {
-        // A compare-and-swap that did not swap gives a failing exit code, so that scripts can use
-        // `submit CAS` as a lock.
-        OperationOutcome::Ok { swapped: Some(swapped), .. } => *swapped,
-        OperationOutcome::Ok { value, .. } => !(is_read && *value == ReplyValue::Missing),
-        OperationOutcome::Fail { .. } | OperationOutcome::Info { .. } => false,
-    };
-    Ok(if is_done { Exit::Success } else { Exit::Failed })
+    let is_missing = is_read && matches!(outcome, OperationOutcome::Ok { value: ReplyValue::Missing, .. });
+    Ok(if is_missing { Exit::Failed } else { Exit::from_outcome(outcome, is_read) })
 }

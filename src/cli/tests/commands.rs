@@ -46,6 +46,7 @@ async fn client_responses_match_golden_file() {
     };
     let arguments = ClientArguments::default();
     let end = ShutdownSignal::never();
+    let mut err = Vec::new();
     let (exit, ()) = tokio::join!(
         client::run(
             ready(Ok(session)),
@@ -53,11 +54,15 @@ async fn client_responses_match_golden_file() {
             &arguments,
             BufReader::new(typed),
             &mut out,
+            &mut err,
             &end
         ),
         typing
     );
     assert_eq!(exit.expect("writing should succeed"), Exit::Failed, "the input contains invalid lines");
+    let count = |kind: &str| written.text().matches(&format!(r#""e":"{kind}""#)).count();
+    let summary = format!("({} failed, 0 unknown, {} invalid)", count("fail"), count("error"));
+    assert!(String::from_utf8_lossy(&err).contains(&summary), "{}", String::from_utf8_lossy(&err));
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(dir.join("session.answers.jsonl"), written.text()).expect("the file should be writable");
     }
@@ -80,6 +85,7 @@ async fn client_finishes_pending_requests_after_input_ends() {
         &arguments,
         input,
         &mut out,
+        &mut Vec::new(),
         &ShutdownSignal::never(),
     )
     .await
@@ -148,7 +154,7 @@ async fn only_local_reads_succeed_without_quorum() {
         let mut arguments = ReadArguments { query: words("city"), level, via, ..ReadArguments::default() };
         arguments.endpoints.timeout = Some(Duration::from_secs(if answered { 30 } else { 1 }));
         let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("the command should run");
-        let expected = if answered { (Exit::Success, &b"Oslo\n"[..]) } else { (Exit::Failed, &b""[..]) };
+        let expected = if answered { (Exit::Success, &b"Oslo\n"[..]) } else { (Exit::Unreachable, &b""[..]) };
         assert_eq!((exit, out.as_slice()), expected, "{level:?} via {via:?}: {}", String::from_utf8_lossy(&err));
         guard.join().await;
     }
@@ -174,7 +180,7 @@ async fn submit_distinguishes_failure_from_unknown_outcome() {
     let mut arguments = SubmitArguments { command: words("SET a 1"), via, ..SubmitArguments::default() };
     arguments.endpoints.timeout = Some(Duration::from_millis(50));
     let exit = submit::submit(session, &arguments, &mut out, &mut err).await.expect("the command should run");
-    assert_eq!((exit, out.as_slice()), (Exit::Failed, &b""[..]));
+    assert_eq!((exit, out.as_slice()), (Exit::Inconclusive, &b""[..]));
     assert!(String::from_utf8_lossy(&err).starts_with("outcome unknown, it may still be applied"), "{err:?}");
     guard.join().await;
 }

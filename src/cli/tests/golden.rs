@@ -250,7 +250,7 @@ async fn plain_json_matches_golden_file() {
     let (output, mut taken) = tokio::io::duplex(1 << 20);
     let never = std::future::pending();
     let exit = run_plain(session, script.as_bytes(), output, LineFormat::Json, PlainMode::Requested, never).await;
-    assert_eq!(exit, Exit::Failed);
+    assert_eq!(exit, Exit::Inconclusive);
     task.await.expect("the task should not panic");
     let mut text = String::new();
     taken.read_to_string(&mut text).await.expect("the output should be UTF-8");

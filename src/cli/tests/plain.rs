@@ -295,7 +295,7 @@ async fn signal_exits_within_a_second_if_cluster_hangs() {
     harness.end.take().expect("the signal should be sent only once").send(()).expect("the receiver should be open");
     let task = harness.task.await.expect("the task should not panic");
     assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
-    assert_eq!(task, Exit::Failed, "a command was not answered");
+    assert_eq!(task, Exit::Inconclusive, "a command was not answered");
     assert_eq!(harness.captured.lines().split_off(1), ["! wait leader: interrupted before the response arrived"]);
 }
 
@@ -356,7 +356,7 @@ async fn stopped_cluster_fails_pending_command() {
     harness.write("wait leader\n").await;
     let _ = harness.request().await;
     drop(harness.sender);
-    assert_eq!(harness.task.await.expect("the task should not panic"), Exit::Failed);
+    assert_eq!(harness.task.await.expect("the task should not panic"), Exit::Inconclusive);
     assert_eq!(harness.captured.lines().split_off(1), ["! wait leader: the cluster has stopped"]);
 }
 

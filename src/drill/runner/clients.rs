@@ -17,7 +17,7 @@ use crate::check::history::{Call, CallResult, HistoryEvent};
 use crate::drill::verify::key_history::check_all;
 use crate::drill::verify::ledger::Ledger;
 use crate::drill::verify::markers::Markers;
-use crate::drill::workload::{Generator, Pacing, Workload};
+use crate::drill::workload::{Generator, Pacing, Workload, concurrency, remove_keys};
 use crate::machine::ReplyValue;
 use crate::model::{Operation, ReadLevel};
 use crate::raft::NodeId;
@@ -40,8 +40,7 @@ const DIRECT_READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// The shortest pause between two markers, and the pause before a final read is repeated.
 const MARKER_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The time limit for each of the two cleanup phases: reading the keys' final values, and deleting
-/// the keys.
+/// The time limit for reading the keys' final values.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The maximum number of leftover keys to list at once.
@@ -164,7 +163,7 @@ impl Clients {
     /// Deletes all keys of the drill. Returns the number of keys that could not be deleted.
     pub(super) async fn delete_keys(&self) -> usize {
         let keys = self.ledger().keys();
-        remove(&self.session, keys).await
+        remove_keys(&self.session, keys, REQUEST_TIMEOUT).await
     }
 }
 
@@ -279,30 +278,6 @@ impl Workload for ExtraWrites {
     }
 }
 
-/// Returns how many keys to read or delete concurrently, so that even thousands of keys finish
-/// within [`CLEANUP_TIMEOUT`].
-fn concurrency(keys: usize) -> usize {
-    8 + keys / 64
-}
-
-/// Deletes `keys`. Returns the number of keys that could not be deleted.
-async fn remove(session: &Session, keys: Vec<Bytes>) -> usize {
-    let mut remaining = keys.len();
-    let requests =
-        stream::iter(keys).map(|key| session.request(operation(key, Call::Del, None), Some(REQUEST_TIMEOUT)));
-    let mut answers = requests.buffer_unordered(concurrency(remaining));
-    let removing = async {
-        while let Some(response) = answers.next().await {
-            remaining -= usize::from(matches!(
-                OperationOutcome::from_result(response, session.commands),
-                OperationOutcome::Ok { .. }
-            ));
-        }
-    };
-    let _ = timeout(CLEANUP_TIMEOUT, removing).await;
-    remaining
-}
-
 /// Deletes the keys that an earlier run left under `prefix`, and describes the result if it found
 /// any.
 pub(super) async fn remove_leftovers(session: &Session, prefix: &str) -> Option<String> {
@@ -313,7 +288,7 @@ pub(super) async fn remove_leftovers(session: &Session, prefix: &str) -> Option<
             break;
         }
         found += keys.len();
-        let remaining = remove(session, keys).await;
+        let remaining = remove_keys(session, keys, REQUEST_TIMEOUT).await;
         if remaining > 0 {
             return Some(format!("{} behind: {remaining} could not be removed", counted(found, "key", "keys")));
         }

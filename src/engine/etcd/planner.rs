@@ -110,6 +110,7 @@ impl From<EtcdError> for PlanError {
     fn from(error: EtcdError) -> Self {
         match error {
             EtcdError::Unreachable(message) => Self::Unreachable(message),
+            refused @ EtcdError::Refused(_) => Self::Refused(refused.to_string()),
             other => Self::Other(Box::new(other)),
         }
     }

@@ -12,8 +12,10 @@ use super::pending::Goal;
 use super::requests::{AddressedRequest, Replies, combine_errors, refusals};
 use super::targets::{Members, not_running};
 use super::{FaultDuration, Hub, REQUEST_TIMEOUT};
+use crate::machine;
 use crate::model::exchange::Precondition;
 use crate::model::grammar::Grammar;
+use crate::model::refusal::UNKNOWN_COMMANDS;
 use crate::model::request::ControlRequest;
 use crate::model::{
     Access, Answer, Operation, OperationId, RefusalCode, Refused, Request, RunState, SimulationOperation, Supported,
@@ -138,6 +140,9 @@ impl Hub {
             Operation::Simulation(SimulationOperation::Campaign(node)) => return self.campaign(id, node),
             Operation::Transfer(to) => return self.transfer(id, to),
             Operation::Members(operation) => return self.change_members(id, &operation),
+            Operation::Load { .. } if !self.capabilities.owns_cluster && !machine::is_default(self.commands()) => {
+                return Err(Refused::new(RefusalCode::Unsupported, UNKNOWN_COMMANDS));
+            }
             Operation::Load { per_second, duration } => return Ok(self.start_load(id, per_second, duration)),
             Operation::LoadStop => {
                 let ran = self.stop_load();

@@ -222,7 +222,7 @@ fn one_way_etcd_link_cut_appears_in_dashboard_and_in_its_recording() {
     let records: Vec<_> =
         recording.blocks.iter().flat_map(|block| block.records().expect("the recording should be intact")).collect();
     assert!(!format!("{records:?}").contains("a-secret-flag"));
-    let replayed = run(&["replay", file, "--at", &format!("{}ms", recording.span_ms().1)]);
+    let replayed = run(&["replay", file, "--at", "end"]);
     assert!(replayed.contains_all(&["writes idle", &link]), "{replayed:?}");
     let report = format!("{file}.md");
     let exported = run(&["export", file, "--md", &report]);

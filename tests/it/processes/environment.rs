@@ -283,7 +283,7 @@ fn jsonl_client_fails_each_request_at_its_timeout_when_cluster_is_down() {
     assert!(write.contains("\"op\":2") && write.contains("\"fail\""), "an unsent write should fail: {write}");
     assert!(started.elapsed() >= Duration::from_millis(2_600), "the write gave up early: {:?}", started.elapsed());
     drop(input);
-    assert!(client.wait().expect("the process should exit").success());
+    assert_eq!(client.wait().expect("the process should exit").code(), Some(1));
 }
 
 #[test]

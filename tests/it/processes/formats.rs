@@ -101,7 +101,7 @@ fn trace_with_crashes_and_partitions_satisfies_raft_invariants() {
     program.leader();
     program.request_ok("submit SET end 1");
     let status = program.finish();
-    assert!(matches!(status.code(), Some(0 | 1)), "{status:?}");
+    assert!(matches!(status.code(), Some(0 | 5 | 7)), "{status:?}");
 
     let mut checker = Checker::new(3);
     let text = fs::read_to_string(&trace).expect("the file should be readable");

@@ -195,6 +195,6 @@ fn closed_stdout_stops_program_without_error_message() {
         .read_to_string(&mut err)
         .expect("the output should be readable");
     assert_eq!(err, "");
-    // The code is 1 if a command was interrupted, and 74 if none was running.
-    assert!(matches!(status.code(), Some(1 | 74)), "{status:?}");
+    // The code is 7 if a command was interrupted, and 74 if none was running.
+    assert!(matches!(status.code(), Some(7 | 74)), "{status:?}");
 }

@@ -33,10 +33,37 @@ async fn separate_clients_write_once_each_through_failovers() {
 }
 
 mod nightly {
+    use super::*;
+    use crate::support::command::ChildGuard;
+    use crate::support::ports::free_port;
+
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     #[ignore = "needs a high limit of open files, alone"]
     async fn a_thousand_clients_write_once_each_through_failovers() {
-        super::write_through_failovers(1_000).await;
+        write_through_failovers(1_000).await;
+    }
+
+    /// Such a port looks up the user of each connection.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "needs a high limit of open files, alone"]
+    async fn port_without_tokens_admits_the_most_clients_at_once() {
+        if !require(&[Need::OpenFiles(8_192)]) {
+            return;
+        }
+        let shell = Shell::new();
+        let control = format!("127.0.0.1:{}", free_port());
+        let node = "exec raft-tui node --id 1 --peers 1=127.0.0.1:1 --listen 127.0.0.1:0 --bootstrap -d data";
+        let mut node = shell.command(&format!("{node} --control {control} 2> log"));
+        let _node = ChildGuard(node.spawn().expect("the node should start"));
+        let builder = Client::builder([&control]).client_timeout(TIMEOUT);
+        increment(connect(&builder).await).await;
+
+        let began = std::time::Instant::now();
+        let clients = join_all((0..4_096).map(|_| connect(&builder))).await;
+        println!("4,096 clients connected in {:?}", began.elapsed());
+        let numbers = join_all(clients.iter().cloned().map(increment)).await;
+        assert_eq!(numbers.into_iter().max(), Some(4_097));
+        assert!(!shell.read("data/raft-tui.log").contains("cannot tell which user"));
     }
 }
 
@@ -92,7 +119,7 @@ async fn client_beyond_the_limit_is_told_so_and_the_operator_gets_in() {
         format!("--endpoints {} --token-file {} --timeout 1m", nodes.endpoints(), nodes.path("tokens").display());
     shell.expect(&format!("raft-tui submit INCR n {flags}"), 5, &[limit]);
     let list = format!(r#"echo '{{"op":1,"f":"list","after":"m"}}' | raft-tui client {flags}"#);
-    shell.expect(&list, 0, &[r#""code":"busy""#, limit]);
+    shell.expect(&list, 1, &[r#""code":"busy""#, limit]);
     shell.expect(&format!("raft-tui check --expect 1 {flags}"), 1, &[limit]);
     assert!(nodes.log(1).contains(limit));
 

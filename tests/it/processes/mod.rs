@@ -7,6 +7,7 @@ mod certificates;
 mod child_processes;
 mod damaged_directories;
 mod dashboard;
+mod defaults;
 #[cfg(target_os = "linux")]
 mod deployments;
 mod drill;

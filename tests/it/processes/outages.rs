@@ -146,7 +146,13 @@ fn timeout_flag_applies_to_requests_and_waits() {
     let timed = |verb: &str, extra_args: &[&str]| {
         let started = Instant::now();
         let output = run_subcommand(verb, &controls, extra_args);
-        assert_eq!(output.status.code(), Some(1), "{verb} {extra_args:?}");
+        // A wait that runs out is an answer. The survivor may have led, and taken the write.
+        let codes: &[i32] = match verb {
+            "ctl" => &[1],
+            "submit" => &[5, 7],
+            _ => &[5],
+        };
+        assert!(output.status.code().is_some_and(|code| codes.contains(&code)), "{verb} {extra_args:?}: {output:?}");
         let printed = [output.stdout, output.stderr].concat();
         (started.elapsed(), String::from_utf8_lossy(&printed).into_owned())
     };

@@ -21,7 +21,7 @@ fn endpoints(cluster: &Cluster) -> String {
 /// Waits until the end of a recording shows a cluster that satisfies `condition`.
 fn saved(path: &str, condition: impl Fn(&Value) -> bool) -> Value {
     until("the state to be saved", || {
-        let output = run(&["replay", path, "--at", "24h", "-o", "json"]);
+        let output = run(&["replay", path, "--at", "end", "-o", "json"]);
         (output.code == 0).then(|| output.json()["cluster"].take()).filter(&condition)
     })
 }

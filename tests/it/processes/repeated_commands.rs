@@ -74,7 +74,7 @@ fn uncommitted_member_change_is_reported_as_timeout() {
     console.request_ok("stall-disk all");
     let add = ["--arm", "test", "--timeout", "3s", "-o", "json", "member add n4 127.0.0.1:1 learner"];
     let (code, printed) = run(nodes.command("ctl").args(add));
-    assert!(code == Some(1) && printed.contains("\"timed_out\""), "{printed}");
+    assert!(code == Some(7) && printed.contains("\"timed_out\""), "{printed}");
 }
 
 #[test]

@@ -79,7 +79,8 @@ fn leader_in_minority_cannot_commit() {
     program.request_ok("submit SET a after");
     program.request_all_ok(&["heal", "wait converged"]);
     assert_eq!(program.value("read a"), "after");
-    assert_eq!(program.finish().code(), Some(1), "the failed command should set the exit code");
+    let expected = if answer["code"] == "unknown" { 7 } else { 5 };
+    assert_eq!(program.finish().code(), Some(expected), "the failed command should set the exit code: {answer}");
 }
 
 #[test]

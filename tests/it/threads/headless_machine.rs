@@ -13,13 +13,12 @@ use raft_tui::cli::commands::{Headless, ShutdownSignal};
 use raft_tui::cli::{Arguments, Command, Exit};
 use raft_tui::engine::native::Spec;
 use raft_tui::engine::{AttachSpec, attach, native};
-use raft_tui::model::{Condition, Operation};
+use raft_tui::model::{Access, Answer, Condition, Operation, RefusalCode};
 use raft_tui::session::{Guard, Session};
 use raft_tui::transport::net::Tcp;
 
 use crate::support::second_machine::Ledger;
 use crate::support::served::EmbeddedServer;
-use crate::support::wait::retry_async;
 
 async fn ledger() -> (Session, Guard) {
     let spec = Spec { seed: 7, ..Spec::new(1).real_time().in_memory() }.with_machine(Ledger::default);
@@ -36,19 +35,14 @@ fn load_arguments(line: &[&str]) -> LoadArguments {
     }
 }
 
-/// Runs a short load until it succeeds. On a busy machine, a run can end before its first write.
-async fn assert_load_succeeds(connect: impl AsyncFn() -> (Session, Guard)) {
-    let arguments = load_arguments(&["--duration", "300ms", "--json"]);
-    retry_async(async || {
-        let (session, guard) = connect().await;
-        let mut out = Vec::new();
-        let exit = load::run(session, &arguments, &mut out, &mut Vec::new(), &ShutdownSignal::never())
-            .await
-            .expect("the load should run");
-        guard.join().await;
-        if exit == Exit::Success { Ok(()) } else { Err(String::from_utf8_lossy(&out).into_owned()) }
-    })
-    .await;
+async fn assert_load_is_refused(session: Session) {
+    let view = session.view.clone();
+    let arguments = load_arguments(&["--duration", "300ms"]);
+    let result =
+        load::run(session, &arguments, false, &mut Vec::new(), &mut Vec::new(), &ShutdownSignal::never()).await;
+    let error = result.expect_err("the custom machine should be refused");
+    assert!(error.to_string().contains("runs a state machine of its own"), "{error}");
+    assert_eq!(view.borrow().clients.applied, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -103,23 +97,22 @@ async fn attached_console_submits_commands_to_custom_state_machine() {
     }
     assert_eq!(String::from_utf8_lossy(&err), "failed without any effect: an amount is a whole number\n");
 
-    assert_load_succeeds(async || session().await.expect("the server should respond")).await;
+    let (session, guard) = session().await.expect("the server should respond");
+    let arm = Operation::Arm { access: Access::Operator, duration: Duration::from_mins(1), reason: "test".into() };
+    assert!(session.request(arm, None).await.is_ok_and(|answer| answer.is_ok()));
+    let answer = session.request(Operation::Load { per_second: 10, duration: None }, None).await;
+    assert!(matches!(answer, Ok(Answer::Refused { code: RefusalCode::Unsupported, .. })), "{answer:?}");
+    assert_load_is_refused(session).await;
+    guard.join().await;
     node.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "real time"]
-async fn load_supports_custom_machine_and_rejects_key_value_options() {
+async fn load_and_client_refuse_a_custom_machine() {
     let mut out = Vec::new();
-    let mut err = Vec::new();
-    assert_load_succeeds(ledger).await;
-
     let (session, guard) = ledger().await;
-    let arguments = load_arguments(&["--mix", "get=1", "--duration", "100ms"]);
-    let error = load::run(session, &arguments, &mut out, &mut err, &ShutdownSignal::never())
-        .await
-        .expect_err("the custom machine should be rejected");
-    assert!(error.to_string().contains("this cluster runs the state machine `ledger`"), "{error}");
+    assert_load_is_refused(session).await;
     guard.join().await;
 
     let (session, guard) = ledger().await;
@@ -132,6 +125,7 @@ async fn load_supports_custom_machine_and_rejects_key_value_options() {
         &ClientArguments::default(),
         line,
         &mut out,
+        &mut Vec::new(),
         &ShutdownSignal::never(),
     )
     .await;

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::story::ReplayData;
 use super::{html, markdown, script};
 use crate::cli::Exit;
-use crate::cli::commands::replay::warn_if_past_end;
+use crate::cli::commands::replay::check_recorded;
 use crate::cli::errors::UsageError;
 use crate::cli::moment::Moment;
 use crate::cli::recordings::{self, Opened};
@@ -117,7 +117,7 @@ pub(crate) fn run(arguments: &ExportArguments, out: &mut dyn Write) -> anyhow::R
     }
     let Opened { recording, at, .. } = recordings::open(&arguments.file, arguments.at, Loading::Whole)?;
     if let Some(at) = at {
-        warn_if_past_end(&recording, at);
+        check_recorded(&recording, at)?;
     }
     let grammar = Grammar::default();
     let replay = || Replay::from_recording(recording.clone(), grammar);

@@ -26,7 +26,7 @@ pub(crate) struct HistoryFile {
 }
 
 impl HistoryFile {
-    /// Creates or truncates the history file for the given number of clients.
+    /// Creates the history file for the given number of clients.
     pub(crate) fn create(path: &Path, clients: u64) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = crate::util::output::create(path).with_context(|| format!("opening the history {name}"))?;
@@ -45,7 +45,7 @@ impl HistoryFile {
 
     /// Records the start of an operation and returns its id.
     pub(crate) fn invoke(&mut self, client: usize, picked: &Picked) -> Option<u64> {
-        let Picked::Keyed { key, call, .. } = picked else { return None };
+        let Picked { key, call, .. } = picked;
         let record = self.recorder.invoke(self.now(), client, key.clone(), call.clone(), None)?;
         self.write(&record);
         Some(record.op)

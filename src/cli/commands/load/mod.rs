@@ -2,6 +2,9 @@
 //!
 //! An operation without a response counts as unknown, not as failed. The summary is printed even if
 //! the load is interrupted.
+//!
+//! A cluster in production, or of another engine, holds other people's data. The load then has keys
+//! of its own, and removes them.
 
 pub mod history_file;
 pub mod mix;
@@ -22,14 +25,16 @@ use super::outcome::OperationOutcome;
 use super::{Endpoints, LineOutputArguments, ShutdownSignal, arming_error, time};
 use crate::check::history::VALUE_MAX;
 use crate::cli::Exit;
-use crate::cli::errors::UnreachableError;
-use crate::drill::workload::{Generator, Pacing, Workload};
-use crate::machine::{self, CommandSet};
+use crate::cli::errors::{NotAllowed, UnreachableError};
+use crate::drill::workload::{Generator, Pacing, Workload, remove_keys};
+use crate::machine;
+use crate::model::refusal::UNKNOWN_COMMANDS;
 use crate::model::{Access, Condition, Operation, RefusalCode, values};
 use crate::session::handle::is_reached;
 use crate::session::{ClusterError, Session};
 use crate::util::sync::lock;
-use crate::util::text::sanitize_str;
+use crate::util::text::{sanitize_str, shell_word};
+use crate::util::units::counted;
 use history_file::HistoryFile;
 use mix::{Mix, Picked, Picker};
 use tally::Tally;
@@ -40,7 +45,11 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui load --rate 500/s --mix set=20,get=80 --history history.jsonl
   raft-tui load --endpoints lab:5 -o json
 
-Latency is measured from each operation's scheduled start. Ctrl-C stops early.";
+Latency is measured from each operation's scheduled start. Ctrl-C stops early.
+On etcd, or with a production context, the load removes its keys when it ends.
+
+Exit codes: 0 measured; 5 no operation succeeded; 7 keys were left behind;
+77 refused.";
 
 /// How long operations in flight may take after the load has stopped.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
@@ -84,6 +93,10 @@ pub struct LoadArguments {
     /// Reason to record in the nodes' audit logs
     #[arg(long, value_name = "REASON", default_value = "raft-tui load")]
     pub arm: String,
+
+    /// Cluster name; required if the context is marked as production
+    #[arg(long, value_name = "NAME")]
+    pub confirm: Option<String>,
 
     #[command(flatten)]
     pub endpoints: Endpoints,
@@ -163,46 +176,72 @@ impl Workload for MixedWorkload {
     }
 }
 
-/// Returns `commands` if the cluster runs a custom state machine, or `None` for the key-value
-/// store. With a custom machine, `--mix` and `--history` are errors.
-fn custom_commands(
-    commands: &'static dyn CommandSet,
-    arguments: &LoadArguments,
-) -> anyhow::Result<Option<&'static dyn CommandSet>> {
-    if machine::is_default(commands) {
-        return Ok(None);
+/// Refuses a cluster on which the load could do harm.
+fn admit(session: &Session, arguments: &LoadArguments, is_production: bool) -> Result<(), NotAllowed> {
+    if !machine::is_default(session.commands) {
+        return Err(NotAllowed(UNKNOWN_COMMANDS.to_owned()));
     }
-    anyhow::ensure!(
-        arguments.history.is_none() && arguments.mix == Mix::default(),
-        "--mix and --history work only with the key-value store, but this cluster runs the state machine \
-         `{}`: omit them",
-        sanitize_str(commands.name())
-    );
-    Ok(Some(commands))
+    if is_production {
+        check_confirmed(&session.latest().name, arguments.confirm.as_deref())?;
+    }
+    Ok(())
+}
+
+/// Refuses a load on a cluster in production, unless the user has typed its `name`.
+pub(super) fn check_confirmed(name: &str, confirmed: Option<&str>) -> Result<(), NotAllowed> {
+    if confirmed != Some(name) || name.is_empty() {
+        let name = shell_word(&sanitize_str(name));
+        return Err(NotAllowed(format!("the cluster {name} is in production: add --confirm {name} to load it")));
+    }
+    Ok(())
+}
+
+/// Removes the keys of the load, and returns whether all are gone.
+async fn clean_up(
+    session: &Session,
+    picker: &Mutex<Picker>,
+    timeout: Duration,
+    err: &mut dyn Write,
+) -> io::Result<bool> {
+    let keys = lock(picker).used_keys();
+    let remaining = remove_keys(session, keys, timeout).await;
+    if remaining > 0 {
+        let keys = counted(remaining, "key", "keys");
+        writeln!(err, "{keys} could not be removed: delete those that start with {}", lock(picker).prefix())?;
+    }
+    Ok(remaining == 0)
 }
 
 /// Runs the load and prints what was measured.
 pub async fn run(
     session: Session,
     arguments: &LoadArguments,
+    is_production: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
     end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
-    let custom = custom_commands(session.commands, arguments)?;
-    let history = arguments.history.as_deref().map(|path| HistoryFile::create(path, arguments.clients)).transpose()?;
     let request_timeout = arguments.endpoints.timeout_or_default();
     if !is_reached(&*session.settled(request_timeout).await) {
         return Err(UnreachableError::timed_out(&session.latest()).into());
     }
+    admit(&session, arguments, is_production)?;
     session.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(arming_error)?;
     // Exclude the first election from the measurement. If no leader emerges, run the load anyway.
     let wait = Operation::Wait { condition: Condition::Leader, timeout: request_timeout };
     let _ = session.request(wait, Some(request_timeout)).await;
+
+    let history = arguments.history.as_deref().map(|path| HistoryFile::create(path, arguments.clients)).transpose()?;
+    let removes_keys = is_production || session.latest().is_polled();
+    let picker = Picker::new(arguments, removes_keys);
+    if removes_keys {
+        // Whoever kills the load needs to know this.
+        writeln!(err, "the keys of this load start with {}, and are removed at the end", picker.prefix())?;
+    }
     let workload = Arc::new(MixedWorkload {
         rate: arguments.rate,
         sent: AtomicU64::new(0),
-        picker: Mutex::new(Picker::new(arguments, history.is_some(), custom)),
+        picker: Mutex::new(picker),
         tally: Mutex::new(Tally::new()?),
         history: history.map(Mutex::new),
         replaced: OnceLock::new(),
@@ -213,7 +252,7 @@ pub async fn run(
         TargetRate::PerSecond(rate) => Pacing::PerSecond(rate),
     };
     let started = Instant::now();
-    let mut generator = Generator::new(session, request_timeout);
+    let mut generator = Generator::new(session.clone(), request_timeout);
     generator.start(&workload, arguments.clients as usize, pacing, Some(arguments.duration));
     let show_progress = io::stderr().is_terminal();
     let mut progress = tokio::time::interval(PROGRESS_INTERVAL);
@@ -232,6 +271,8 @@ pub async fn run(
         write!(err, "\r\x1b[K")?;
     }
     let elapsed = started.elapsed();
+    let is_clean = !removes_keys || clean_up(&session, &workload.picker, request_timeout, err).await?;
+
     workload.history.as_ref().map_or(Ok(()), |history| lock(history).close())?;
     let mut tally = lock(&workload.tally);
     tally.close(workload.sent.load(Ordering::Relaxed));
@@ -244,5 +285,8 @@ pub async fn run(
     if let Some(reason) = workload.replaced.get() {
         return Err(ClusterError::UncertainCluster { reason: reason.clone() }.into());
     }
-    Ok(if tally.ok() > 0 { Exit::Success } else { Exit::Failed })
+    if !is_clean {
+        return Ok(Exit::Inconclusive);
+    }
+    Ok(if tally.ok() > 0 { Exit::Success } else { Exit::Unreachable })
 }

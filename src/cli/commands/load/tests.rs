@@ -6,7 +6,7 @@ use clap::Parser as _;
 
 use crate::check::clients::check_history;
 use crate::check::history::{self, Call, HistoryEvent, VALUE_MAX};
-use crate::cli::commands::load::mix::{Mix, Picked, Picker};
+use crate::cli::commands::load::mix::{Mix, Picker};
 use crate::cli::commands::load::{self, LoadArguments};
 use crate::cli::commands::{Headless, ShutdownSignal};
 use crate::cli::{Arguments, Command, Exit};
@@ -50,7 +50,7 @@ async fn history_is_linearizable_across_leader_crash() {
         drop(operator);
     };
     let end = ShutdownSignal::never();
-    let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), crashing);
+    let (exit, ()) = tokio::join!(load::run(session, &arguments, false, &mut out, &mut err, &end), crashing);
     assert_eq!(exit.expect("the load should finish"), Exit::Success);
     guard.join().await;
     let records = history::read(&std::fs::read_to_string(&file).expect("the history file should exist"))
@@ -82,7 +82,7 @@ async fn fixed_rate_sends_expected_number_of_operations() {
         arguments(&["--clients", "4", "--rate", "100/s", "--duration", "2s", "--json", "--mix", "set=1,get=1"]);
     let mut out = Vec::new();
     let mut err = Vec::new();
-    let exit = load::run(session, &arguments, &mut out, &mut err, &ShutdownSignal::never())
+    let exit = load::run(session, &arguments, false, &mut out, &mut err, &ShutdownSignal::never())
         .await
         .expect("the load should finish");
     assert_eq!(exit, Exit::Success);
@@ -120,7 +120,7 @@ async fn latency_is_measured_from_scheduled_start() {
         drop(operator);
     };
     let end = ShutdownSignal::never();
-    let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), stalling);
+    let (exit, ()) = tokio::join!(load::run(session, &arguments, false, &mut out, &mut err, &end), stalling);
     assert_eq!(exit.expect("the load should finish"), Exit::Success);
     let output = json(&out);
     // About 100 operations were scheduled during the one-second stall. Half of them waited over 500
@@ -142,7 +142,7 @@ async fn interrupted_load_prints_summary() {
         view.wait_for(|view| view.clients.applied > 10).await.expect("the session should be open");
         call.send_replace(true);
     };
-    let (exit, ()) = tokio::join!(load::run(session, &arguments, &mut out, &mut err, &end), calling);
+    let (exit, ()) = tokio::join!(load::run(session, &arguments, false, &mut out, &mut err, &end), calling);
     assert_eq!(exit.expect("the load should finish"), Exit::Success);
     let text = String::from_utf8(out).expect("the text should be UTF-8");
     assert!(text.starts_with("2 clients, ") && text.contains("s, interrupted: "), "{text}");
@@ -162,8 +162,8 @@ fn operation_mix_rejects_unknown_operations_and_invalid_weights() {
 #[test]
 fn values_have_the_requested_size_and_do_not_compress() {
     for size in [256, VALUE_MAX] {
-        let mut picker = Picker::new(&arguments(&["--mix", "set=1", "--value-size", &size.to_string()]), false, None);
-        let Picked::Keyed { call: Call::Set(value), .. } = picker.pick() else { panic!("the mix has only `set`") };
+        let mut picker = Picker::new(&arguments(&["--mix", "set=1", "--value-size", &size.to_string()]), false);
+        let Call::Set(value) = picker.pick().call else { panic!("the mix has only `set`") };
         assert_eq!(value.len(), size);
         assert!(value.iter().all(u8::is_ascii_graphic));
         assert!(lz4_flex::compress(&value).len() > size * 9 / 10);
@@ -180,7 +180,7 @@ async fn fixed_rate_load_ends_although_it_is_behind_schedule() {
         session.request(Operation::Crash(Target::All), None).await.unwrap();
     };
     let (mut out, mut err, end) = (Vec::new(), Vec::new(), ShutdownSignal::never());
-    let load = load::run(session.clone(), &arguments, &mut out, &mut err, &end);
+    let load = load::run(session.clone(), &arguments, false, &mut out, &mut err, &end);
     let ended = tokio::time::timeout(Duration::from_secs(8), async { tokio::join!(load, crash) }).await;
     assert_eq!(ended.expect("the load should end").0.unwrap(), Exit::Success);
 }

@@ -124,7 +124,7 @@ async fn clear_alarms(api: &Api, survey: &Survey) -> Result<String, EtcdError> {
             } else {
                 "delete keys (`raft-tui snapshot inspect` shows the largest prefixes in a snapshot) or raise --quota-backend-bytes"
             };
-            return Err(EtcdError::Failed(format!(
+            return Err(EtcdError::Refused(format!(
                 "{name} still uses {bytes} of its quota of {quota}: {advice}, then run `reclaim` again"
             )));
         }

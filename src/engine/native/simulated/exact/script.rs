@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::model::{Pace, grammar};
-use crate::sim::{Limits, Profile, RunPlan};
+use crate::sim::{EVENTS_MAX, Limits, Profile, RunPlan};
 use crate::util::codec;
 use crate::util::text::sanitize_str;
 
@@ -124,7 +124,8 @@ impl FromStr for RunScript {
         if script.program != env!("CARGO_PKG_VERSION") {
             return Err(RunScriptError::OtherRelease(sanitize_str(&script.program)));
         }
-        let is_valid = script.format == FORMAT && script.pace.0 > 0 && script.pace.1 > 0;
+        let events = script.seed_plan.as_ref().and_then(|plan| plan.limits.events);
+        let is_valid = script.format == FORMAT && script.pace.0 > 0 && script.pace.1 > 0 && events <= Some(EVENTS_MAX);
         let is_parsable = script.operations.iter().all(|entry| grammar::parse(&entry.line).is_ok());
         let is_sorted = script.operations.is_sorted_by_key(|entry| entry.at_ms);
         if is_valid && is_parsable && is_sorted { Ok(script) } else { Err(RunScriptError::Unreadable) }
