@@ -37,14 +37,17 @@ pub(in crate::cli) fn with_variables(node: Command) -> Command {
         let name = variable_of(flag);
         // clap treats a boolean flag as present whenever its environment variable is set, even to
         // `false`. If the value means "off", do not tell clap about the variable.
-        let is_off =
-            std::env::var(&name).is_ok_and(|value| ["false", "0", "no", "off"].contains(&&*value.to_lowercase()));
         match arg.get_action().takes_values() {
-            false if is_off => arg,
+            false if is_turned_off(flag) => arg,
             false => arg.env(name).hide_env(true).value_parser(BoolishValueParser::new()),
             true => arg.env(name).hide_env(true),
         }
     })
+}
+
+/// Whether the variable of the switch `flag` says "off".
+pub(super) fn is_turned_off(flag: &str) -> bool {
+    std::env::var(variable_of(flag)).is_ok_and(|value| ["false", "0", "no", "off"].contains(&&*value.to_lowercase()))
 }
 
 /// Parses a mapping from pod names to node IDs, such as `raft-1=4,raft-3=5`.

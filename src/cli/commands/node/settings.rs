@@ -217,7 +217,7 @@ impl NodeArguments {
             log_level: log_level
                 .unwrap_or_else(|| telemetry::parse_level(telemetry::DEFAULT_LEVEL).unwrap_or_default()),
             trace: sources.get(|args| &args.trace),
-            trace_messages: sources.is_on(|args| args.trace_messages),
+            trace_messages: sources.is_on("trace-messages", |args| args.trace_messages),
             ready_file: self.ready_file.clone(),
             node,
         })
@@ -277,8 +277,8 @@ impl Sources<'_> {
         field(self.flags).as_ref().or_else(|| field(&self.file.values).as_ref()).cloned()
     }
 
-    fn is_on(&self, switch: fn(&NodeArguments) -> bool) -> bool {
-        switch(self.flags) || switch(&self.file.values)
+    fn is_on(&self, flag: &str, switch: fn(&NodeArguments) -> bool) -> bool {
+        switch(self.flags) || (switch(&self.file.values) && !service::is_turned_off(flag))
     }
 
     /// Parses a setting, or returns `None` if it is unset. Errors say where the value came from:
@@ -328,17 +328,20 @@ impl Sources<'_> {
             control: control.ok_or(ConfigError::Missing("control"))?,
             pace: pace.map_or(defaults.pace, |(cluster, real)| Pace { cluster, real }),
             link_delay_us: link_delay_us.unwrap_or(defaults.link_delay_us),
-            timing: Timing { lease_reads: self.is_on(|args| args.lease_reads), ..self.timing(defaults.timing)? },
+            timing: Timing {
+                lease_reads: self.is_on("lease-reads", |args| args.lease_reads),
+                ..self.timing(defaults.timing)?
+            },
             seed: self.get(|args| &args.seed).unwrap_or_else(|| RandomState::new().hash_one("seed") >> 32),
             snapshot_entries: snapshot_entries.unwrap_or(defaults.snapshot_entries),
             keep_entries_max: KEEP_ENTRIES_MAX,
-            bootstrap: self.is_on(|args| args.bootstrap),
-            bootstrap_once: self.is_on(|args| args.bootstrap_once) || is_later_member,
-            chaos: self.is_on(|args| args.chaos),
-            enable_chaos: self.is_on(|args| args.enable_chaos),
+            bootstrap: self.is_on("bootstrap", |args| args.bootstrap),
+            bootstrap_once: self.is_on("bootstrap-once", |args| args.bootstrap_once) || is_later_member,
+            chaos: self.is_on("chaos", |args| args.chaos),
+            enable_chaos: self.is_on("enable-chaos", |args| args.enable_chaos),
             token_file: self.get(|args| &args.token_file),
             tls: self.tls(id)?,
-            insecure: self.is_on(|args| args.insecure_i_know),
+            insecure: self.is_on("insecure-i-know", |args| args.insecure_i_know),
             wire_version: self.wire_version()?,
             metrics: self.parse("--metrics", |args| &args.metrics, |text| parse::address(text))?,
             ..defaults
