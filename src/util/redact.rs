@@ -97,7 +97,7 @@ fn skip_private_value<'a>(name: &str, rest: &'a str, names: &[&str]) -> Option<&
     if matches!(word, "Bearer" | "Basic") { None } else { Some(skip_value(value)) }
 }
 
-fn is_secret_name(name: &str) -> bool {
+pub(crate) fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     SECRET_NAMES.iter().any(|end| name.ends_with(end))
 }

@@ -65,8 +65,9 @@ async fn output(
     }
     let stdout = if quoted == Quoted::AnyOutput { Stdio::piped() } else { Stdio::null() };
     let mut child = command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped()).spawn()?;
-    let out = first_line(child.stdout.take());
-    let err = first_line(child.stderr.take());
+    let secrets = secrets_given(environment);
+    let out = first_line(child.stdout.take(), &secrets);
+    let err = first_line(child.stderr.take(), &secrets);
     let ended = async {
         let status = child.wait().await;
         // Kill the command's process group. Any background process that it left behind would keep
@@ -79,11 +80,32 @@ async fn output(
     Ok((status, out.or(err).unwrap_or_else(|| status.to_string())))
 }
 
-async fn first_line(pipe: Option<impl AsyncRead + Unpin>) -> Option<String> {
+/// Returns the secrets that a command can find through its variables, and so might print.
+fn secrets_given(environment: &CommandEnvironment) -> Vec<String> {
+    let mut secrets = Vec::new();
+    for (name, value) in std::env::vars_os() {
+        if redact::is_secret_name(&name.to_string_lossy()) && !value.is_empty() {
+            secrets.push(value.to_string_lossy().into_owned());
+        }
+    }
+
+    // The short words in a token file are roles, names and comments.
+    if let Some((_, Some(file))) = environment.iter().find(|(name, _)| name == "RAFT_TUI_TOKEN_FILE") {
+        let tokens = std::fs::read_to_string(file).unwrap_or_default();
+        secrets.extend(tokens.split_whitespace().filter(|word| word.len() >= 16).map(str::to_owned));
+    }
+    secrets
+}
+
+async fn first_line(pipe: Option<impl AsyncRead + Unpin>, secrets: &[String]) -> Option<String> {
     let mut pipe = pipe?;
     let mut start = Vec::new();
     (&mut pipe).take(OUTPUT_BYTES).read_to_end(&mut start).await.ok()?;
     tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await.ok()?;
     let line = start.split(|byte| *byte == b'\n').find(|line| !line.is_empty())?;
-    Some(clip(&redact::secrets(&sanitize(line)), OUTPUT_CELLS))
+    let mut line = redact::secrets(&sanitize(line));
+    for secret in secrets {
+        line = line.replace(secret, redact::HIDDEN);
+    }
+    Some(clip(&line, OUTPUT_CELLS))
 }
