@@ -12,13 +12,13 @@ use super::{Endpoints, Output, OutputArguments};
 use crate::check::history::text;
 use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::{Exit, notes};
-use crate::machine::kv::{LIST_MAX, Query, print_word};
+use crate::machine::kv::{KEY_MAX, LIST_MAX, Query, VALUE_MAX, print_word};
 use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Answer, Operation, ReadLevel, RefusalCode, values};
 use crate::raft::NodeId;
 use crate::session::Session;
-use crate::util::units::counted;
+use crate::util::units::{counted, exact_size};
 
 /// The examples at the end of `--help`.
 pub(crate) const SUBMIT_EXAMPLE: &str = "Examples:
@@ -176,6 +176,7 @@ async fn print_all(
     page.limit = LIST_MAX;
 
     let mut count = 0_usize;
+    let mut oversized = 0_usize;
     loop {
         let read = Operation::Read { query: page.encode(), via, level };
         let reply = session.request(read, Some(arguments.endpoints.timeout_or_default())).await;
@@ -196,15 +197,30 @@ async fn print_all(
         let mut lines = Vec::new();
         for (key, value) in entries {
             count += 1;
+            oversized += usize::from(key.len() > KEY_MAX || value.len() > VALUE_MAX);
             writeln!(lines, r#"{{"op":{count},"f":"set","k":{},"a":{}}}"#, text(key), text(value))?;
         }
         out.write_all(&lines)?;
 
         match entries.last() {
             Some((last, _)) if more => page.after = Some(last.clone()),
-            _ => return Ok(Exit::Success),
+            _ => break,
         }
+        // Large values have ended this page early, and would make etcd send a full one in vain.
+        page.limit = LIST_MAX.min(2 * entries.len() as u64);
     }
+
+    // Another engine may hold more than our commands can carry.
+    if oversized > 0 {
+        writeln!(
+            err,
+            "all keys were printed, but `client` will refuse {oversized} of them: it takes keys up to {} and values up to {}",
+            exact_size(KEY_MAX as u64),
+            exact_size(VALUE_MAX as u64)
+        )?;
+        return Ok(Exit::CorruptData);
+    }
+    Ok(Exit::Success)
 }
 
 /// The options for printing an outcome.

@@ -12,6 +12,7 @@ use super::messages::{
     Compare, DeleteResponse, KeyRange, PutRequest, PutResponse, RangeResponse, RequestOp, ResponseHeader, TxnRequest,
     TxnResponse,
 };
+use crate::engine::polled::limits;
 use crate::engine::polled::operable::EngineApi;
 use crate::machine::kv::{KvCommand, KvReply, Query};
 use crate::model::ReadLevel;
@@ -83,6 +84,18 @@ impl Api {
         })
     }
 
+    /// Reads a range. etcd limits a page only by its keys, so this asks for fewer until it fits.
+    async fn range(&self, mut range: KeyRange) -> Result<RangeResponse, RequestError> {
+        loop {
+            match self.call("KV/Range", &range, REQUEST_TIMEOUT).await {
+                Err(error) if range.limit > 1 && error == limits::DATA.too_large().into() => {
+                    range.limit = range.limit.div_ceil(8);
+                }
+                reply => return reply,
+            }
+        }
+    }
+
     async fn query(self, query: Query, level: ReadLevel) -> Result<ClientOutcome, RequestError> {
         let range = KeyRange { serializable: level == ReadLevel::Local, ..KeyRange::default() };
         let range = match &query {
@@ -98,7 +111,7 @@ impl Api {
                 }
             }
         };
-        let RangeResponse { mut kvs, more } = self.call("KV/Range", &range, REQUEST_TIMEOUT).await?;
+        let RangeResponse { mut kvs, more } = self.range(range).await?;
         let prefix = self.key(&[]).len();
         let reply = match query {
             Query::Get(_) => KvReply::Value(kvs.pop().map(|pair| pair.value)),
@@ -111,13 +124,19 @@ impl Api {
     }
 
     fn submit(&self, command: &[u8]) -> Box<dyn ReplyFuture> {
-        let Ok(command) = KvCommand::decode(command) else { return unsupported(COMMANDS) };
+        let command = match KvCommand::decode(command) {
+            Ok(command) => command,
+            Err(error) => return unsupported(&error.to_string()),
+        };
         let written = self.clone().write(command);
         reply_with(async { Ok(written.await?.into()) })
     }
 
     fn read(&self, query: &[u8], level: ReadLevel) -> Box<dyn ReplyFuture> {
-        let Ok(query) = Query::decode(query) else { return unsupported(COMMANDS) };
+        let query = match Query::decode(query) {
+            Ok(query) => query,
+            Err(error) => return unsupported(&error.to_string()),
+        };
         let read = self.clone().query(query, level);
         reply_with(async { Ok(read.await?.into()) })
     }

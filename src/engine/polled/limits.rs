@@ -57,12 +57,12 @@ pub(crate) fn check_member_count(count: usize) -> Result<(), SourceError> {
 
 impl ReplyLimit {
     pub(crate) fn check_size(self, bytes: usize) -> Result<(), SourceError> {
-        if bytes > self.bytes {
-            return Err(
-                SourceError::malformed(format!("it is larger than {}", exact_size(self.bytes as u64))).persistent()
-            );
-        }
-        Ok(())
+        if bytes > self.bytes { Err(self.too_large()) } else { Ok(()) }
+    }
+
+    /// The error for a reply that has too many bytes.
+    pub(crate) fn too_large(self) -> SourceError {
+        SourceError::malformed(format!("it is larger than {}", exact_size(self.bytes as u64))).persistent()
     }
 
     /// Counts the parts of a JSON document, without validating it.
