@@ -139,7 +139,7 @@ impl Exit {
         let is_wait = matches!(operation, Operation::Wait { .. });
         match answer {
             _ if answer.is_ok() => Self::Success,
-            Answer::TimedOut { .. } if is_wait && is_reached(view) => Self::Failed,
+            Answer::TimedOut { .. } if is_wait && is_reached(view) && view.refusing_node().is_none() => Self::Failed,
             Answer::TimedOut { .. } if is_wait => Self::Unreachable,
             Answer::Refused { code, .. } => match code {
                 RefusalCode::Unknown | RefusalCode::TimedOut => Self::Inconclusive,

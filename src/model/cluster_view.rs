@@ -14,7 +14,7 @@ use super::history::ClusterHistory;
 use super::limits::Limits;
 use super::metrics::Latency;
 use super::native_report::RunState;
-use super::node_view::NodeView;
+use super::node_view::{ConnectFailure, NodeView};
 use super::operation::{self, LinkRule, Links, Pace};
 use super::safety::SafetyView;
 use crate::raft::{Configuration, NodeId, Term};
@@ -376,6 +376,11 @@ impl ClusterView {
     /// Whether the members are polled through an API, which exposes no entries, messages or timers.
     pub(crate) fn is_polled(&self) -> bool {
         self.nodes.iter().any(|node| node.vitals.polling.is_some())
+    }
+
+    /// Returns a node that turns this console away, and so may be doing anything.
+    pub(crate) fn refusing_node(&self) -> Option<NodeId> {
+        self.nodes.iter().find(|node| node.failure().is_some_and(ConnectFailure::is_rejection)).map(|node| node.id)
     }
 
     /// Whether it is known which members vote.

@@ -175,7 +175,10 @@ fn evaluate(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) ->
 fn working_leader<'a>(view: &ClusterView, reports: &[&'a NodeView]) -> Result<&'a NodeView, String> {
     let leaders = reports.iter().copied().filter(|report| report.is_leader());
     let Some(leader) = leaders.max_by_key(|report| report.term) else {
-        return Err("there is no leader".into());
+        return Err(match view.refusing_node() {
+            Some(node) => format!("no leader is known, and {node} refuses this console"),
+            None => "there is no leader".into(),
+        });
     };
     let reaches = |node: NodeId| view.are_connected(leader.id, node);
     let follows =
