@@ -126,6 +126,8 @@ pub struct AttachSpec {
     pub past_file: Option<PastFile>,
     /// Whether the addresses come from a preset, and so are not in doubt.
     pub is_preset: bool,
+    /// Whether the user has marked the cluster as being in production.
+    pub is_production: bool,
 }
 
 impl AttachSpec {
@@ -153,6 +155,7 @@ impl AttachSpec {
             limits: Limits::default(),
             past_file: None,
             is_preset: false,
+            is_production: false,
             net,
             route: Dialer::Direct,
             addresses,
@@ -211,6 +214,7 @@ impl AttachSpec {
             follow_events: self.follow_events,
             reads_journals: self.follow_events || self.reads_journals,
             mask_values: self.mask_values,
+            holds_users_keys: self.is_production || self.engine.is_some(),
             demo_cluster: self.token_file.as_deref().and_then(kept::cluster_of_token),
             engine: Arc::new(self.engine.as_ref().map_or_else(EngineInfo::native, |engine| engine.info.clone())),
             commands: self.commands,

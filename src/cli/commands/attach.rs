@@ -86,7 +86,8 @@ fn restart_commands(target: &ClusterTarget) -> BTreeMap<String, String> {
 /// Attaches to the cluster and runs the dashboard until the user quits.
 pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
     let addresses = [&arguments.addresses[..], &arguments.endpoints].concat();
-    let target = arguments.connect.resolve(&addresses, &Environment::from_process())?;
+    let mut target = arguments.connect.resolve(&addresses, &Environment::from_process())?;
+    target.cluster.production |= arguments.production;
     let spec = arguments.spec(&target)?;
     let contexts = ContextsFile::path()
         .ok()
@@ -95,12 +96,11 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
         .contexts
         .into_keys()
         .collect();
-    let is_production = arguments.production || target.cluster.production;
     let attachment = Attachment {
         arguments: target.arguments(),
         connection_flags: target.connection_flags(),
         restart_commands: restart_commands(&target),
-        is_production,
+        is_production: target.cluster.production,
         is_unverified: spec.is_unverified,
         kube_context: spec.route.kube_context().map(str::to_owned),
         fault_ttl: arguments.fault_ttl,
@@ -155,7 +155,6 @@ impl AttachArguments {
                 ExitReason::OpenGroup(name) => {
                     let mut next = target.clone();
                     next.cluster.group = Some(name.clone());
-                    next.cluster.production = attachment.is_production;
                     (crate::util::text::safe(&name), Ok(next))
                 }
                 _ => return Ok(exit),

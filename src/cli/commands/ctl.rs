@@ -72,8 +72,8 @@ pub struct CtlArguments {
     #[arg(long)]
     pub dry_run: bool,
 
-    /// Cluster name; required if `member force` leaves too few running voters, for `load` in production and, on etcd,
-    /// for `reclaim` or changes in production
+    /// Cluster name; required if `member force` leaves too few running voters and, on etcd, for `reclaim` or changes
+    /// in production
     #[arg(long, value_name = "NAME")]
     pub confirm: Option<String>,
 
@@ -362,11 +362,6 @@ pub async fn run(
         return print_forecasts(&plan, &view, session.capabilities, arguments.output.output, out);
     }
     check(&plan, &view, arguments)?;
-    if plan.iter().any(|(_, operation)| matches!(operation, Operation::Load { .. }))
-        && arguments.endpoints.resolve().is_ok_and(|target| target.cluster.production)
-    {
-        super::load::check_confirmed(&session.settled(timeout).await.name, arguments.confirm.as_deref())?;
-    }
     if let Some(reason) = &arguments.arm {
         session.arm(access(&plan), reason, timeout).await.map_err(arming_error)?;
     }

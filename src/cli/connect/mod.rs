@@ -345,6 +345,7 @@ impl ClusterTarget {
             return Ok(AttachSpec {
                 past_file: self.past_file(),
                 is_preset: engine_args::detect_preset(&self.cluster).is_some(),
+                is_production: self.cluster.production,
                 ..spec
             });
         }
@@ -385,6 +386,7 @@ impl ClusterTarget {
             spec.name = to_valid_name(name.trim());
         }
         spec.past_file = self.past_file();
+        spec.is_production = self.cluster.production;
         spec.tls = tls_ca.as_deref().map(Tls::load_ca_only).transpose()?.map(Arc::new);
         Ok(spec)
     }

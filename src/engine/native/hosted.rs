@@ -121,6 +121,7 @@ pub(super) fn hub_config(spec: &Spec, session: u128, commands: &'static dyn Comm
         follow_events: spec.follow_events,
         reads_journals: spec.follow_events,
         mask_values: Some(false),
+        holds_users_keys: false,
         demo_cluster: None,
         limits: crate::model::Limits::default(),
         signals: &crate::model::signal::SignalTable::EMPTY,

@@ -130,6 +130,8 @@ pub(crate) struct HubConfig {
     /// Whether to mask the values of commands in events. `None` masks them unless the cluster is
     /// `demo_cluster`.
     pub(crate) mask_values: Option<bool>,
+    /// Whether any key may be someone's data, as in production or on another engine.
+    pub(crate) holds_users_keys: bool,
     /// The id of a cluster that a demo has started.
     pub(crate) demo_cluster: Option<u128>,
     pub(crate) limits: crate::model::Limits,

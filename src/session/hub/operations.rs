@@ -43,7 +43,7 @@ impl Hub {
         let Request { id, operation, timeout, fault_ttl } = request;
         self.fault_duration = fault_ttl.map_or(self.config.fault_duration, FaultDuration::Fixed);
         let is_client = matches!(operation, Operation::Submit { .. } | Operation::Read { .. });
-        if !is_client || tracing::enabled!(tracing::Level::DEBUG) {
+        if !is_client || (tracing::enabled!(tracing::Level::DEBUG) && !self.masks_values()) {
             tracing::info!(operation = %Grammar::new(self.commands()).print(&operation), "asked");
         }
         let allowed = self.check_allowed(&operation);
@@ -142,6 +142,11 @@ impl Hub {
             Operation::Members(operation) => return self.change_members(id, &operation),
             Operation::Load { .. } if !self.capabilities.owns_cluster && !machine::is_default(self.commands()) => {
                 return Err(Refused::new(RefusalCode::Unsupported, UNKNOWN_COMMANDS));
+            }
+            Operation::Load { .. } if !self.capabilities.owns_cluster && self.config.holds_users_keys => {
+                let reason = "this load could overwrite keys of the cluster's users, and would leave its own: run \
+                              `raft-tui load`, which does neither";
+                return Err(Refused::new(RefusalCode::Unsupported, reason));
             }
             Operation::Load { per_second, duration } => return Ok(self.start_load(id, per_second, duration)),
             Operation::LoadStop => {

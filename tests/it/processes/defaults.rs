@@ -66,7 +66,7 @@ fn load_on_production_needs_the_name_and_leaves_no_key() {
     for confirm in ["", "--confirm other"] {
         shell.expect(&format!("raft-tui load --history refused {confirm}"), 77, &[&format!("add --confirm {name}")]);
     }
-    shell.expect("raft-tui ctl load 10/s 1s --arm test", 77, &["add --confirm"]);
+    shell.expect("raft-tui ctl load 10/s 1s --arm test", 1, &["run `raft-tui load`"]);
     assert!(!shell.path("refused").exists());
     for history in ["", "--history history"] {
         let load = format!("raft-tui load --duration 1s --keys 1 --timeout 1m --confirm {name} {history}");
@@ -86,12 +86,48 @@ fn load_on_etcd_keeps_to_its_own_keys_and_removes_them_even_if_interrupted() {
     shell.ok("raft-tui submit SET load-k0 mine --timeout 1m");
     let before = shell.ok("raft-tui read LIST --all");
 
+    shell.expect("raft-tui ctl load 10/s 1s --arm test", 1, &["run `raft-tui load`"]);
+    shell.expect("raft-tui load --mix set=1,incr=1", 64, &["no INCR"]);
     let mut load = shell.command("exec raft-tui load --duration 10m --keys 20 --timeout 1m > output 2>&1");
     let mut load = ChildGuard(load.spawn().expect("the program should start"));
     eventually!(shell.ok("raft-tui read LIST --all").lines().count() > 10, "{}", shell.read("output"));
     shell.ok(&format!("kill -INT {}", load.0.id()));
     assert!(load.0.wait().unwrap().success(), "{}", shell.read("output"));
+    assert!(!shell.read("output").contains("the commands are"), "{}", shell.read("output"));
     assert_eq!(shell.ok("raft-tui read LIST --all"), before);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+#[ignore = "needs etcd"]
+fn all_keys_of_etcd_go_out_whatever_their_size() {
+    let Some(etcd) = crate::support::etcd::Etcd::start(&[]) else { return };
+    let shell = Shell::new();
+    let endpoint = etcd.endpoint(etcd.leader().0);
+    shell.ok(&format!("raft-tui context set db --endpoints {endpoint} --access operator"));
+
+    // Together, the values are larger than a reply may be.
+    let value = "v".repeat(1 << 16);
+    let line = |op: u32| format!(r#"{{"op":{op},"f":"set","k":"{op:03}","a":"{value}"}}"#) + "\n";
+    shell.write("input", (1..=150).map(line).collect::<String>());
+    shell.ok("while read -r line; do raft-tui client --timeout 1m <<< $line; done < input");
+    shell.ok("raft-tui read LIST --all --timeout 1m > output; cmp input output");
+
+    assert!(etcd.put(etcd.leader().0, value.len() + 1));
+    shell.expect("raft-tui read LIST --all --timeout 1m > output", 65, &["will refuse 1 of them"]);
+    assert_eq!(shell.read("output").lines().count(), 151);
+}
+
+#[test]
+fn variable_turns_off_a_switch_of_the_file() {
+    let shell = Shell::new();
+    let settings = "id = 1\ndata-dir = 'data'\nlisten = '127.0.0.1:1'\ncontrol = '0.0.0.0:2'\n\
+                    peers = '1=127.0.0.1:1'\nbootstrap = true\ninsecure-i-know = true\n";
+    shell.write("node.toml", settings);
+    let check = "RAFT_TUI_NODE_INSECURE_I_KNOW=false raft-tui node --config node.toml --check";
+    shell.ok("raft-tui node --config node.toml --check");
+    shell.ok(&format!("{check} --insecure-i-know"));
+    shell.expect(check, 78, &["--insecure-i-know"]);
 }
 
 #[test]

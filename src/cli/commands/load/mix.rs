@@ -11,6 +11,7 @@ use bytes::Bytes;
 use super::LoadArguments;
 use crate::check::history::{Call, CallResult, HistoryEvent};
 use crate::cli::commands::outcome::{OperationOutcome, operation};
+use crate::cli::errors::UsageError;
 use crate::model::Operation;
 use crate::model::values::ValueError;
 use crate::raft::rng::Rng;
@@ -50,6 +51,17 @@ pub(crate) const DEFAULT: &str = "set=50,get=40,cas=5,incr=3,del=2";
 impl Default for Mix {
     fn default() -> Self {
         Self { weights: [50, 40, 5, 3, 2] }
+    }
+}
+
+impl Mix {
+    /// Adapts the default mix to an engine that has no `INCR`, and refuses another mix that needs it.
+    pub(super) fn without_counters(self) -> Result<Self, UsageError> {
+        let [set, get, cas, incr, del] = self.weights;
+        if incr > 0 && self != Self::default() {
+            return Err(UsageError("this engine has no INCR: remove `incr` from --mix".into()));
+        }
+        Ok(Self { weights: [set, get, cas, 0, del] })
     }
 }
 

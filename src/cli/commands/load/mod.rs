@@ -46,7 +46,8 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui load --endpoints lab:5 -o json
 
 Latency is measured from each operation's scheduled start. Ctrl-C stops early.
-On etcd, or with a production context, the load removes its keys when it ends.
+On etcd, or with a production context, the load has keys of its own and removes
+them. Elsewhere it sets keys that start with `load-`, and leaves them.
 
 Exit codes: 0 measured; 5 no operation succeeded; 7 keys were left behind;
 77 refused.";
@@ -79,7 +80,7 @@ pub struct LoadArguments {
     #[arg(long, value_name = "BYTES", default_value_t = 64, value_parser = value_size)]
     pub value_size: u64,
 
-    /// Relative weight of each operation
+    /// Relative weight of each operation; on etcd, the default has no incr
     #[arg(long, value_name = "PARTS", default_value = mix::DEFAULT)]
     pub mix: Mix,
 
@@ -181,15 +182,9 @@ fn admit(session: &Session, arguments: &LoadArguments, is_production: bool) -> R
     if !machine::is_default(session.commands) {
         return Err(NotAllowed(UNKNOWN_COMMANDS.to_owned()));
     }
-    if is_production {
-        check_confirmed(&session.latest().name, arguments.confirm.as_deref())?;
-    }
-    Ok(())
-}
-
-/// Refuses a load on a cluster in production, unless the user has typed its `name`.
-pub(super) fn check_confirmed(name: &str, confirmed: Option<&str>) -> Result<(), NotAllowed> {
-    if confirmed != Some(name) || name.is_empty() {
+    let name = &session.latest().name;
+    let is_confirmed = !name.is_empty() && arguments.confirm.as_ref() == Some(name);
+    if is_production && !is_confirmed {
         let name = shell_word(&sanitize_str(name));
         return Err(NotAllowed(format!("the cluster {name} is in production: add --confirm {name} to load it")));
     }
@@ -226,6 +221,8 @@ pub async fn run(
         return Err(UnreachableError::timed_out(&session.latest()).into());
     }
     admit(&session, arguments, is_production)?;
+    let mix = if session.latest().is_polled() { arguments.mix.without_counters()? } else { arguments.mix };
+    let arguments = &LoadArguments { mix, ..arguments.clone() };
     session.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(arming_error)?;
     // Exclude the first election from the measurement. If no leader emerges, run the load anyway.
     let wait = Operation::Wait { condition: Condition::Leader, timeout: request_timeout };
@@ -271,11 +268,12 @@ pub async fn run(
         write!(err, "\r\x1b[K")?;
     }
     let elapsed = started.elapsed();
-    let is_clean = !removes_keys || clean_up(&session, &workload.picker, request_timeout, err).await?;
+    lock(&workload.tally).close(workload.sent.load(Ordering::Relaxed));
+    let may_have_keys = removes_keys && lock(&workload.tally).may_have_effect();
+    let is_clean = !may_have_keys || clean_up(&session, &workload.picker, request_timeout, err).await?;
 
     workload.history.as_ref().map_or(Ok(()), |history| lock(history).close())?;
-    let mut tally = lock(&workload.tally);
-    tally.close(workload.sent.load(Ordering::Relaxed));
+    let tally = lock(&workload.tally);
     let text = if arguments.output.is_json() {
         tally.json(arguments.clients, elapsed, end.is_requested()).to_string()
     } else {

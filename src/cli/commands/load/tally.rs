@@ -53,6 +53,11 @@ impl Tally {
         }
     }
 
+    /// Whether any operation has succeeded, or still may.
+    pub(crate) fn may_have_effect(&self) -> bool {
+        self.ok() + self.unknown > 0
+    }
+
     /// Counts all operations without an outcome as unknown. `sent` is the total number sent.
     pub(crate) fn close(&mut self, sent: u64) {
         self.unknown = sent.saturating_sub(self.ok() + self.failed);
