@@ -1,4 +1,4 @@
-//! `raft-tui certs` creates a development CA and a certificate for each node.
+//! `raft-tui certs` creates a CA and a certificate for each node.
 //!
 //! Renewal keeps all keys and subjects, including those of the CA. Nodes with old and new
 //! certificates therefore trust each other, so the files can be replaced in any order.

@@ -251,7 +251,7 @@ fn print_outcome(
         },
         OperationOutcome::Ok { .. } => {}
         OperationOutcome::Fail { reason, .. } | OperationOutcome::Info { reason, .. } if is_read => {
-            writeln!(err, "read failed: {reason}")?
+            writeln!(err, "read failed: {reason}")?;
         }
         OperationOutcome::Fail { reason: message, .. } => writeln!(err, "failed without any effect: {message}")?,
         OperationOutcome::Info { reason: message, .. } => {

@@ -23,7 +23,7 @@ fn generate_certs() -> TempDir {
     let exit = certs::run(&CertsArguments { out, nodes: 3, add: Vec::new(), renew: false }, &mut output).unwrap();
     assert_eq!(exit, Exit::Success);
     let output = String::from_utf8(output).unwrap();
-    assert!(output.contains("development") && output.contains("ca.key"), "{output}");
+    assert!(output.contains("valid until") && output.contains("ca.key"), "{output}");
     dir
 }
 

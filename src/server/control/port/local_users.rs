@@ -162,9 +162,12 @@ mod tests {
     use super::*;
 
     async fn connection(host: &str) -> (TcpListener, TcpStream, TcpStream) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let client = TcpStream::connect((host, listener.local_addr().unwrap().port())).await.unwrap();
-        let (accepted, _) = listener.accept().await.unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port should be free");
+        let client =
+            TcpStream::connect((host, listener.local_addr().expect("the listener should have an address").port()))
+                .await
+                .expect("the client should connect");
+        let (accepted, _) = listener.accept().await.expect("the connection should arrive");
         (listener, client, accepted)
     }
 
