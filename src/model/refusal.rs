@@ -14,7 +14,7 @@ pub(crate) const NO_LEADER: &str = "there is no leader; use `wait leader` to wai
 
 /// The message for a load on a state machine for which any command could be harmful.
 pub(crate) const UNKNOWN_COMMANDS: &str =
-    "a load needs the key-value store, but this cluster runs a state machine of its own: use `submit`";
+    "a load needs the key-value store, but this cluster runs a custom state machine: use `submit`";
 
 /// The kind of a refusal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

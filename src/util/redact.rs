@@ -88,7 +88,7 @@ fn skip_private_value<'a>(name: &str, rest: &'a str, names: &[&str]) -> Option<&
         return Some(quoted.split_once('"').map_or("", |(_, after)| after));
     }
 
-    // In `invalid token: permission denied`, a sentence continues.
+    // In `invalid token: permission denied`, the next word is prose and not a value.
     let word = value.split(' ').next().unwrap_or_default().trim_end_matches([':', ',', '"']);
     let is_prose = word.len() < 16 && word.bytes().all(|byte| byte.is_ascii_alphabetic());
     if spaced.starts_with(' ') && (is_prose || name == "value") {

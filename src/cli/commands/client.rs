@@ -157,7 +157,7 @@ async fn locked_out(mut connected: watch::Receiver<Option<Connected>>) -> Cluste
     }
 }
 
-/// Counts the input lines by how they ended.
+/// Counts the input lines by outcome.
 #[derive(Default)]
 struct Totals {
     ok: usize,

@@ -206,7 +206,7 @@ async fn print_all(
             Some((last, _)) if more => page.after = Some(last.clone()),
             _ => break,
         }
-        // Large values have ended this page early, and would make etcd send a full one in vain.
+        // If large values cut this page short, ask for fewer, so that etcd's next reply fits.
         page.limit = LIST_MAX.min(2 * entries.len() as u64);
     }
 

@@ -387,7 +387,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_marked_directory_that_nobody_has_used_since_is_removed() {
+    fn only_a_marked_and_unused_directory_is_removed() {
         let root = tempfile::tempdir().unwrap();
         let path = |name: &str| root.path().join(format!("{TEMP_DIR_PREFIX}{name}"));
         let leave_behind = |name: &str| {

@@ -144,7 +144,7 @@ impl Hub {
                 return Err(Refused::new(RefusalCode::Unsupported, UNKNOWN_COMMANDS));
             }
             Operation::Load { .. } if !self.capabilities.owns_cluster && self.config.holds_users_keys => {
-                let reason = "this load could overwrite keys of the cluster's users, and would leave its own: run \
+                let reason = "this load could overwrite keys of the cluster's users, and would leave new ones: run \
                               `raft-tui load`, which does neither";
                 return Err(Refused::new(RefusalCode::Unsupported, reason));
             }

@@ -41,7 +41,7 @@ async fn assert_load_is_refused(session: Session) {
     let result =
         load::run(session, &arguments, false, &mut Vec::new(), &mut Vec::new(), &ShutdownSignal::never()).await;
     let error = result.expect_err("the custom machine should be refused");
-    assert!(error.to_string().contains("runs a state machine of its own"), "{error}");
+    assert!(error.to_string().contains("runs a custom state machine"), "{error}");
     assert_eq!(view.borrow().clients.applied, 0);
 }
 

@@ -3,8 +3,8 @@
 //! An operation without a response counts as unknown, not as failed. The summary is printed even if
 //! the load is interrupted.
 //!
-//! A cluster in production, or of another engine, holds other people's data. The load then has keys
-//! of its own, and removes them.
+//! A cluster in production, or of another engine, holds other people's data. The load then uses a
+//! unique prefix, and removes its keys.
 
 pub mod history_file;
 pub mod mix;
@@ -46,8 +46,8 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui load --endpoints lab:5 -o json
 
 Latency is measured from each operation's scheduled start. Ctrl-C stops early.
-On etcd, or with a production context, the load has keys of its own and removes
-them. Elsewhere it sets keys that start with `load-`, and leaves them.
+On etcd, or with a production context, the load uses a unique prefix and removes
+its keys. Elsewhere it sets keys that start with `load-`, and leaves them.
 
 Exit codes: 0 measured; 5 no operation succeeded; 7 keys were left behind;
 77 refused.";
@@ -232,7 +232,7 @@ pub async fn run(
     let removes_keys = is_production || session.latest().is_polled();
     let picker = Picker::new(arguments, removes_keys);
     if removes_keys {
-        // Whoever kills the load needs to know this.
+        // If the load is killed, the user needs the prefix to remove the keys.
         writeln!(err, "the keys of this load start with {}, and are removed at the end", picker.prefix())?;
     }
     let workload = Arc::new(MixedWorkload {
