@@ -84,10 +84,16 @@ async fn output(
 fn secrets_given(environment: &CommandEnvironment) -> Vec<String> {
     let mut secrets = Vec::new();
     for (name, value) in std::env::vars_os() {
-        if redact::is_secret_name(&name.to_string_lossy()) && !value.is_empty() {
-            secrets.push(value.to_string_lossy().into_owned());
+        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+        // `ETCDCTL_USER` and `NOMAD_HTTP_AUTH` may hold `NAME:PASSWORD`.
+        let is_login = name.ends_with("_USER") || name.ends_with("_AUTH");
+        if redact::is_secret_name(&name) {
+            secrets.push(value.into_owned());
+        } else if is_login && let Some((_, password)) = value.split_once(':') {
+            secrets.push(password.to_owned());
         }
     }
+    secrets.retain(|secret| !secret.is_empty());
 
     // The short words in a token file are roles, names and comments.
     if let Some((_, Some(file))) = environment.iter().find(|(name, _)| name == "RAFT_TUI_TOKEN_FILE") {
@@ -103,9 +109,11 @@ async fn first_line(pipe: Option<impl AsyncRead + Unpin>, secrets: &[String]) ->
     (&mut pipe).take(OUTPUT_BYTES).read_to_end(&mut start).await.ok()?;
     tokio::io::copy(&mut pipe, &mut tokio::io::sink()).await.ok()?;
     let line = start.split(|byte| *byte == b'\n').find(|line| !line.is_empty())?;
-    let mut line = redact::secrets(&sanitize(line));
+
+    // Known secrets go first, because the patterns could hide a part of one and leave the rest.
+    let mut line = sanitize(line);
     for secret in secrets {
         line = line.replace(secret, redact::HIDDEN);
     }
-    Some(clip(&line, OUTPUT_CELLS))
+    Some(clip(&redact::secrets(&line), OUTPUT_CELLS))
 }

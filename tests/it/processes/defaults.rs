@@ -88,7 +88,13 @@ fn load_on_etcd_keeps_to_its_own_keys_and_removes_them_even_if_interrupted() {
 
     shell.expect("raft-tui ctl load 10/s 1s --arm test", 1, &["run `raft-tui load`"]);
     shell.expect("raft-tui load --mix set=1,incr=1", 64, &["no INCR"]);
-    let mut load = shell.command("exec raft-tui load --duration 10m --keys 20 --timeout 1m > output 2>&1");
+    shell.ok(&format!("raft-tui context set prod --production --endpoints {endpoint} --access operator"));
+    let refused = shell.run("raft-tui load --context prod");
+    let (_, advice) = refused.text.split_once("add ").expect("the refusal should give advice");
+    let flag = advice.trim_end().trim_end_matches(" to load it");
+    shell.ok(&format!("raft-tui load --context prod --duration 1s --timeout 1m {flag}"));
+
+    let mut load = shell.command("exec raft-tui load --context db --duration 10m --keys 20 --timeout 1m > output 2>&1");
     let mut load = ChildGuard(load.spawn().expect("the program should start"));
     eventually!(shell.ok("raft-tui read LIST --all").lines().count() > 10, "{}", shell.read("output"));
     shell.ok(&format!("kill -INT {}", load.0.id()));
