@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 
 use base64::Engine as _;
@@ -105,10 +105,11 @@ impl Bench {
         Self { inputs: files(dir.path()), dir, secrets }
     }
 
-    fn line(&self, line: &str) -> String {
-        let dir = self.dir.path().display();
-        let places = format!("RAFT_TUI_CONFIG=contexts.toml XDG_STATE_HOME={dir}/state TMPDIR={dir}");
-        format!("{places} {}", line.replace('%', PASSWORD))
+    fn command(&self, line: &str) -> Command {
+        let dir = self.dir.path();
+        let mut command = program(dir, &format!("RAFT_TUI_CONFIG=contexts.toml {}", line.replace('%', PASSWORD)));
+        command.env("XDG_STATE_HOME", dir.join("state")).env("TMPDIR", dir).stdin(Stdio::null());
+        command
     }
 
     #[track_caller]
@@ -118,7 +119,7 @@ impl Bench {
     }
 
     fn run(&self, line: &str) -> CommandOutput {
-        let output = finish(program(self.dir.path(), &self.line(line)).stdin(Stdio::null()));
+        let output = finish(&mut self.command(line));
         self.assert_clean(&format!("the output of `{line}`"), output.text.as_bytes());
         output
     }
@@ -184,10 +185,10 @@ impl WrongPort {
 
 /// Runs a console until it has tried the port several times, and searches what the port has received.
 fn try_wrong_port(bench: &Bench, wrong: &WrongPort, line: &str) {
-    let mut command = program(bench.dir.path(), &bench.line(line));
+    let mut command = bench.command(line);
     let log = fs::File::options().create(true).append(true).open(bench.dir.path().join("output"));
     let log = log.expect("the file should be created");
-    command.stdin(Stdio::null()).stderr(log.try_clone().expect("the file should be shared")).stdout(log);
+    command.stderr(log.try_clone().expect("the file should be shared")).stdout(log);
     let mut console = ChildGuard(command.spawn().expect("the program should start"));
     eventually!(lock(&wrong.received).len() >= 4 || !matches!(console.0.try_wait(), Ok(None)), "{line}");
     drop(console);

@@ -127,8 +127,11 @@ fn all_keys_of_etcd_go_out_whatever_their_size() {
 #[test]
 fn variable_turns_off_a_switch_of_the_file() {
     let shell = Shell::new();
-    let settings = "id = 1\ndata-dir = 'data'\nlisten = '127.0.0.1:1'\ncontrol = '0.0.0.0:2'\n\
-                    peers = '1=127.0.0.1:1'\nbootstrap = true\ninsecure-i-know = true\n";
+    let (listen, control) = (free_port(), free_port());
+    let settings = format!(
+        "id = 1\ndata-dir = 'data'\nlisten = '127.0.0.1:{listen}'\ncontrol = '0.0.0.0:{control}'\n\
+         peers = '1=127.0.0.1:{listen}'\nbootstrap = true\ninsecure-i-know = true\n"
+    );
     shell.write("node.toml", settings);
     let check = "RAFT_TUI_NODE_INSECURE_I_KNOW=false raft-tui node --config node.toml --check";
     shell.ok("raft-tui node --config node.toml --check");
