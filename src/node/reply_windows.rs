@@ -337,3 +337,25 @@ impl<A> ReplyWindows<A> {
             .retain(|_, window| window.pending > 0 || !window.held.is_empty() || now < window.used_at + IDLE_TIME_MAX);
     }
 }
+
+#[cfg(test)]
+impl<A> ReplyWindows<A> {
+    /// Checks that each counter is the sum of what it counts, given the commands that await their reply.
+    pub(super) fn assert_counts(&self, pending: &[Place]) {
+        let mut held_bytes = 0;
+        for (session, window) in &self.windows {
+            let own = || pending.iter().filter(|place| place.session == *session);
+            assert_eq!(window.pending, own().count() as u64);
+            assert_eq!(window.expected_bytes, own().map(|place| place.expected_bytes).sum::<u64>());
+            assert_eq!(window.kept_bytes, window.kept.iter().map(|(_, bytes)| bytes).sum::<u64>());
+            assert!(window.kept.iter().all(|(number, _)| number >= window.unanswered));
+            held_bytes += window.held.iter().map(|(_, held)| held.command.command.len() as u64).sum::<u64>();
+        }
+        assert_eq!(self.held_bytes, held_bytes);
+        assert_eq!(self.expected_bytes, pending.iter().map(|place| place.expected_bytes).sum::<u64>());
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.windows.is_empty()
+    }
+}

@@ -90,3 +90,47 @@ impl NodeHandle for Relayed {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Links, RefusalCode};
+    use crate::raft::{MessageKind, NodeId};
+
+    #[tokio::test]
+    async fn fault_that_needs_to_understand_messages_is_refused_whole() {
+        let relay = Relay::new(&[NodeId(1), NodeId(2)], 1, 1);
+        let inject = async |rules: &[LinkRule]| {
+            let links = rules.iter().map(|rule| (Links::All, *rule)).collect();
+            let text = String::from("fault");
+            let fault = Fault {
+                number: 1,
+                text,
+                links,
+                disk_delay_us: None,
+                disk_full: false,
+                clock_rate: None,
+                ttl_ms: 1_000,
+            };
+            relay.inject(&fault).await.unwrap()
+        };
+        let cut = LinkRule::Cut { kind: None };
+        for rule in [
+            LinkRule::Cut { kind: Some(MessageKind::AppendEntries) },
+            LinkRule::Loss { per_million: 1 },
+            LinkRule::Duplicate { per_million: 1 },
+            LinkRule::Reorder { per_million: 1 },
+            LinkRule::Corrupt { per_million: 1 },
+            LinkRule::Bandwidth { bytes_per_second: 1 << 20 },
+        ] {
+            let reply = inject(&[cut, rule]).await;
+            assert!(matches!(reply, ControlReply::Refused { code: RefusalCode::Unsupported, .. }), "{rule:?}");
+            assert!(relay.rules.borrow().is_clean());
+        }
+
+        inject(&[cut]).await;
+        assert!(relay.rules.borrow().is_cut(NodeId(1), NodeId(2)));
+        relay.change(Leases::heal_all);
+        assert!(relay.rules.borrow().is_clean());
+    }
+}

@@ -187,8 +187,14 @@ impl World {
         }
         self.execute_verdicts();
         self.commit();
+        self.resume();
+    }
+
+    fn resume(&mut self) {
         self.windows.resume(self.now, Some(self.state.sessions().size_bytes()));
         self.execute_verdicts();
+        let pending: Vec<Place> = self.log.iter().map(|(_, place)| *place).collect();
+        self.windows.assert_counts(&pending);
     }
 
     /// What the old leader held or had yet to commit is lost, and so are the connections.
@@ -344,6 +350,70 @@ fn old_client_gets_past_a_command_that_it_has_given_up_on() {
     client.waiting.remove(&number);
     client.submitted -= 1;
     world.finish();
+}
+
+#[test]
+fn bursts_take_few_rounds_and_so_do_the_next_ones() {
+    for (commands, reply_bytes, rounds_max) in
+        [(1_000, 1, [8, 3, 2]), (1_000, 3_000, [13, 7, 7]), (600, LARGE, [46, 45, 45]), (40, 1 << 20, [34, 41, 41])]
+    {
+        let mut world = World::new();
+        world.connect();
+        for rounds_max in rounds_max {
+            world.clients[1].submit(commands, reply_bytes);
+            let rounds = world.finish();
+            assert!(rounds <= rounds_max, "{commands} × {reply_bytes} took {rounds} rounds");
+        }
+    }
+}
+
+#[test]
+fn commands_that_wait_for_a_second_are_refused_and_leave_nothing_behind() {
+    let mut world = World::new();
+    world.connect().submit(100, 1);
+    world.send(1);
+    // Nothing is committed, so the first window stays full.
+    for (wait_ms, refusals) in [(0, 0), (950, 0), (100, 92), (11_000, 92)] {
+        world.now += ClusterDuration::from_millis(wait_ms);
+        world.resume();
+        assert_eq!(world.clients[1].inbox.len(), refusals);
+    }
+    assert_eq!(world.finish(), 5);
+
+    world.now += ClusterDuration::from_secs(11);
+    world.round();
+    assert!(world.windows.is_empty());
+}
+
+#[test]
+fn late_answer_to_a_command_that_was_given_up_takes_no_room() {
+    let mut world = World::new();
+    world.connect().submit(8, LARGE);
+    world.send(1);
+    world.resume();
+    world.clients[1].waiting.clear();
+    world.clients[1].submit(1, 1);
+    world.send(1);
+    world.resume();
+    assert_eq!(world.log.len(), 9, "the oldest unanswered command should pass a full window");
+    assert_eq!(world.finish(), 2);
+}
+
+#[test]
+fn client_gets_past_a_command_that_it_has_given_up_on() {
+    let mut world = World::new();
+    world.connect().submit(200, LARGE);
+    let refused = loop {
+        world.round();
+        let is_refusal = |(_, outcome): &&(u64, ClientOutcome)| matches!(outcome, ClientOutcome::Busy { .. });
+        if let Some((number, _)) = world.clients[1].inbox.iter().find(is_refusal) {
+            break *number;
+        }
+    };
+    world.clients[1].waiting.remove(&refused);
+    world.clients[1].submitted -= 1;
+    // The others are held for a second, which is 500 rounds, before one of them is asked for instead.
+    assert!(world.finish() < 600);
 }
 
 #[test]

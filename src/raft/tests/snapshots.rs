@@ -368,6 +368,85 @@ fn snapshot_transfer_tolerates_lost_reordered_and_duplicate_chunks() {
     }
 }
 
+/// What it took to bring n3 up to date with a snapshot, when a message needs one tick.
+#[derive(Debug, PartialEq, Eq)]
+struct Transfer {
+    ticks: usize,
+    chunks: usize,
+}
+
+fn is_transfer(envelope: &Envelope) -> bool {
+    matches!(envelope.message.kind(), MessageKind::InstallSnapshot | MessageKind::InstallSnapshotReply)
+}
+
+/// Runs a transfer. For each of its messages, `arrivals` gets the earlier ones and returns what arrives.
+fn transfer(mut arrivals: impl FnMut(&[Envelope], Envelope) -> Vec<Envelope>) -> Transfer {
+    let mut cores = cluster_needing_snapshot();
+    let mut sent = Vec::new();
+    let mut ticks = 0;
+    while peer(&cores, n(3)).match_index < Index(10) {
+        cores.tick(n(1), 1);
+        for envelope in cores.take_where(|_| true) {
+            if is_transfer(&envelope) {
+                for arrival in arrivals(&sent, envelope.clone()) {
+                    let before = peer(&cores, n(3)).snapshot;
+                    cores.deliver_message(arrival);
+                    let after = peer(&cores, n(3)).snapshot;
+                    assert!(after.is_none() || after >= before, "the transfer went back from {before:?} to {after:?}");
+                }
+                sent.push(envelope);
+            } else {
+                cores.deliver_message(envelope);
+            }
+        }
+        ticks += usize::from(!sent.is_empty());
+        assert!(ticks < 200, "{}", cores.take_transcript());
+    }
+
+    // Nothing is left of the transfer, even if all of its messages arrive once more.
+    cores.stabilize();
+    let before = (peer(&cores, n(3)), cores.status(n(3)).applied);
+    for envelope in &sent {
+        cores.deliver_message(envelope.clone());
+        assert!(cores.wire.iter().all(|envelope| envelope.message.kind() != MessageKind::InstallSnapshot));
+        cores.stabilize();
+    }
+    let follower = peer(&cores, n(3));
+    assert_eq!((follower.mode, follower.snapshot, follower.in_flight_bytes), (ProgressMode::Replicate, None, 0));
+    assert_eq!((follower, cores.status(n(3)).applied), before);
+    assert_eq!(cores.status(n(3)).receiving, None);
+
+    let chunks = sent.iter().filter(|envelope| envelope.from == n(1)).count();
+    Transfer { ticks, chunks }
+}
+
+#[test]
+fn snapshot_chunks_are_sent_once_and_together_however_often_old_replies_arrive() {
+    let undisturbed = transfer(|_, envelope| vec![envelope]);
+    let with_old_replies = transfer(|earlier, envelope| {
+        let replies = earlier.iter().filter(|earlier| earlier.from == n(3)).cloned();
+        std::iter::once(envelope).chain(replies).collect()
+    });
+    assert_eq!(with_old_replies, undisturbed);
+    assert_eq!(undisturbed, Transfer { ticks: 4, chunks: 11 });
+}
+
+#[test]
+fn lost_snapshot_message_costs_little_time_and_only_the_chunks_after_it() {
+    // The first chunk and its reply come first. Then come the other ten chunks, their replies, and the last word.
+    for lost in 0..=22 {
+        let expected = match lost {
+            // No later message shows these losses, so the leader must wait for its timeout.
+            0 | 1 => Transfer { ticks: 32, chunks: 12 },
+            11 | 22 => Transfer { ticks: 30, chunks: 12 },
+            2..=10 => Transfer { ticks: 8, chunks: 23 - lost },
+            _ => Transfer { ticks: 4, chunks: 11 },
+        };
+        let cost = transfer(|earlier, envelope| if earlier.len() == lost { Vec::new() } else { vec![envelope] });
+        assert_eq!(cost, expected, "message {lost}");
+    }
+}
+
 #[test]
 fn follower_answers_misplaced_snapshot_chunk_with_expected_offset() {
     let snapshot = snapshot(&[1, 1, 2, 2], 3);

@@ -378,6 +378,39 @@ async fn states_and_echoes_are_no_progress_toward_a_reply() {
     assert_eq!(reply.progress_at(), None);
 }
 
+/// The node holds these commands until the pages before them are written, and together they exceed what it may hold.
+#[tokio::test(start_paused = true)]
+async fn commands_that_waited_for_the_link_do_not_slow_later_ones() {
+    let remote = Remote::new(20_000_000, LARGE_BUFFER).await;
+    let mut console = remote.console().await;
+    for id in [20, 40, 60] {
+        for page in id - 10..id {
+            console.send(&read_page(page)).await;
+        }
+        let request = ControlRequest::Submit { command: vec![1; 200_000].into() };
+        console.send(&FromConsole::Request { id, if_unchanged: None, request }).await;
+        let reply = in_time(&remote.link.down, 10 * PAGE, console.wait_for_reply(id)).await;
+        assert!(matches!(reply, ControlReply::Client(ClientOutcome::Applied { .. })), "{reply:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_reply_answers_no_other_request_and_is_progress_only_while_it_arrives() {
+    let node = FakeNode { gate: Some(Arc::default()), ..FakeNode::default() };
+    let remote = Remote::with(SlowLink::new(SLOWEST, SMALL_BUFFER), node, None).await;
+    let detail = SubscriptionLevel::Leadership;
+    let connection = Connection::open(ConnectionSpec { net: remote.link.clone(), detail, ..spec(ADDRESS.into()) });
+    let page = ControlRequest::Read { query: PAGE.to_string().into(), level: ReadLevel::Local };
+    let began = Instant::now();
+    connection.request(page, None, 3 * SECOND).await.unwrap_err();
+
+    let mut reply = connection.client().send(ControlRequest::Submit { command: "never answered".into() }, None);
+    timeout(90 * SECOND, &mut reply).await.unwrap_err();
+    let last_progress = reply.progress_at().unwrap() - began;
+    assert!(last_progress.abs_diff(remote.link.down.time_for(PAGE)) <= SECOND, "{last_progress:?}");
+    assert_eq!(remote.link.dials.load(Ordering::Relaxed), 1);
+}
+
 /// Freezes the node after `delay`, and returns how long the client then takes to drop the connection.
 async fn time_to_notice(buffer_bytes: usize, request: ControlRequest, delay: Duration) -> Duration {
     let remote = Remote::new(SLOWEST, buffer_bytes).await;

@@ -41,6 +41,8 @@ mod sessions;
 mod signals;
 mod steering;
 mod targets;
+#[cfg(test)]
+mod tests;
 mod view;
 
 use std::sync::Arc;
