@@ -129,7 +129,7 @@ fn collect_rust_files(dir: &Path, into: &mut Vec<PathBuf>) {
     for entry in entries.flatten() {
         let path = entry.path();
         // Skip the directories of generated files, to which the style rules do not apply.
-        if path.is_dir() && !path.ends_with("benches/peers/target") && !path.ends_with("tests/frozen") {
+        if path.is_dir() && !path.ends_with("benches/peers/target") {
             collect_rust_files(&path, into);
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             into.push(path);

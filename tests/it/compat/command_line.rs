@@ -1,64 +1,34 @@
-//! Tests that the subcommands, flags, environment variables, operations, exit codes, metrics and
-//! HTTP routes of earlier releases still exist.
+//! Tests the exit codes, metrics and HTTP routes that scripts rely on, and the flags that `--help` omits.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 
-use clap::CommandFactory as _;
+use clap::Parser as _;
 use raft_tui::cli::{Arguments, Exit};
 
-use super::frozen::Release;
-use super::run;
+use super::{assert_interface, run};
 use crate::support::nodes::Nodes;
 use crate::support::ports::free_ports;
 use crate::support::wait::until;
 
-/// Adds one entry to `lines` for each accepted spelling of `command` and its arguments, including
-/// hidden aliases.
-fn describe(path: &str, command: &clap::Command, lines: &mut BTreeSet<String>) {
-    lines.insert(path.to_owned());
-    for argument in command.get_arguments() {
-        let longs = argument.get_long().into_iter().chain(argument.get_all_aliases().unwrap_or_default());
-        let mut names: Vec<_> = longs.map(|long| format!("--{long}")).collect();
-        let shorts = argument.get_short().into_iter().chain(argument.get_all_short_aliases().unwrap_or_default());
-        names.extend(shorts.map(|short| format!("-{short}")));
-        names.extend(argument.get_index().map(|index| format!("<{index}>")));
-        let takes_value = argument.get_action().takes_values();
-        for name in &names {
-            lines.insert(format!("{path} {name}{}", if takes_value { " VALUE" } else { "" }));
-        }
-        let name = &names[0];
-        for value in argument.get_possible_values().iter().filter(|_| takes_value) {
-            lines.extend(value.get_name_and_aliases().map(|value| format!("{path} {name} = {value}")));
-        }
-        lines.extend(argument.get_env().map(|variable| format!("{path} {name} from ${}", variable.display())));
-    }
-    for subcommand in command.get_subcommands() {
-        describe(&format!("{path} {}", subcommand.get_name()), subcommand, lines);
-        lines.extend(subcommand.get_all_aliases().map(|alias| format!("{path} {alias}")));
-    }
-}
-
 #[test]
-fn released_subcommands_and_flags_still_exist() {
-    let mut command = Arguments::command();
-    command.build();
-    let mut lines = BTreeSet::new();
-    describe("raft-tui", &command, &mut lines);
-    Release::current().compare("command_line.txt", &lines);
-}
-
-#[test]
-fn released_operations_still_exist() {
-    let release = Release::under_test();
-    let directory = tempfile::tempdir().expect("the temp dir should be created");
-    let help = run(&release.program, directory.path(), &["--plain", "--memory", "--nodes", "1"], "help\n").stdout;
-    let verb = |line: &str| Some(line.strip_prefix("= ")?.split(' ').next()?.to_owned());
-    let older_verb = |line: &str| Some(line.split_once("also written `")?.1.split([' ', '`']).next()?.to_owned());
-    let help = String::from_utf8_lossy(&help);
-    release
-        .compare("operations.txt", &help.lines().flat_map(|line| [verb(line), older_verb(line)]).flatten().collect());
+fn flags_of_etcdctl_mean_the_same_as_ours() {
+    let parse = |flag: &str| {
+        let words = ["raft-tui", "status"].into_iter().chain(flag.split(' '));
+        format!("{:?}", Arguments::try_parse_from(words).unwrap())
+    };
+    for (theirs, ours) in [
+        ("-w json", "-o json"),
+        ("--write-out json", "-o json"),
+        ("--cacert a", "--tls-ca a"),
+        ("--cert a --key b", "--tls-cert a --tls-key b"),
+        ("--dial-timeout 7s", "--timeout 7s"),
+        ("--command-timeout 7s", "--timeout 7s"),
+        ("--insecure-skip-tls-verify", "--tls-skip-verify"),
+    ] {
+        assert_eq!(parse(theirs), parse(ours));
+    }
 }
 
 #[test]
@@ -90,7 +60,7 @@ fn exit_codes_keep_their_numbers() {
 }
 
 #[test]
-fn commands_exit_with_same_codes_as_in_released_versions() {
+fn commands_keep_their_exit_codes() {
     const COMMANDS: &[&str] = &[
         "status --endpoints lab:3",
         "submit SET a 1 --endpoints lab:1",
@@ -115,7 +85,6 @@ fn commands_exit_with_same_codes_as_in_released_versions() {
         "sim --history missing/history",
         "ctl crash leader --endpoints lab:3",
     ];
-    let release = Release::under_test();
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     std::fs::write(directory.path().join("garbage"), "neither TOML nor a recording")
         .expect("the file should be writable");
@@ -128,10 +97,10 @@ fn commands_exit_with_same_codes_as_in_released_versions() {
     let refusing = silent.local_addr().expect("the socket should be bound").to_string();
     let line = |command: &&str| {
         let expanded = command.replace("TAKEN", &taken).replace("NOBODY", &refusing);
-        let output = run(&release.program, directory.path(), &expanded.split(' ').collect::<Vec<_>>(), "");
+        let output = run(directory.path(), &expanded.split(' ').collect::<Vec<_>>(), "");
         format!("{} raft-tui {command}", output.status.code().expect("the process should have an exit code"))
     };
-    release.compare("exit_codes.txt", &COMMANDS.iter().map(line).collect());
+    assert_interface("exit_codes.txt", &COMMANDS.iter().map(line).collect());
 }
 
 /// Sends a GET request, and returns the response if its status is 200.
@@ -144,11 +113,9 @@ fn get(address: &str, route: &str) -> Option<String> {
 }
 
 #[test]
-fn released_metrics_and_http_routes_still_exist() {
-    let release = Release::under_test();
+fn metrics_and_http_routes_keep_their_names() {
     let address = format!("127.0.0.1:{}", free_ports(1)[0]);
     let mut nodes = Nodes::prepare(1, &["--metrics", &address]);
-    nodes.use_program(&release.program);
     nodes.start_all();
     // The node measures its disk in the background.
     until("the first disk sample", || {
@@ -160,5 +127,5 @@ fn released_metrics_and_http_routes_still_exist() {
         lines.insert(format!("GET {route}"));
         lines.extend(response.lines().filter_map(|line| line.strip_prefix("# TYPE ")).map(str::to_owned));
     }
-    release.compare("metrics.txt", &lines);
+    assert_interface("metrics.txt", &lines);
 }

@@ -20,7 +20,7 @@ fn path(name: &str) -> String {
 
 /// Runs the program, expects success and no warning, and returns its output.
 fn run_ok(directory: &Path, arguments: &[&str]) -> String {
-    let output = run(Path::new(PROGRAM), directory, arguments, "");
+    let output = run(directory, arguments, "");
     let [out, errors] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     assert!(output.status.success() && !errors.contains("unknown"), "{arguments:?}: {out}{errors}");
     out

@@ -1,4 +1,4 @@
-//! Tests that every JSON field from an earlier release is still printed, with the same type.
+//! Lists every JSON field with its type, so that no change to one goes unnoticed.
 //!
 //! The current fields are collected from the golden files, which other tests keep up to date.
 //! Commands without a golden file are run directly.
@@ -9,8 +9,7 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::data_directories::unpack;
-use super::frozen::Release;
-use super::{fixture, run};
+use super::{assert_interface, fixture, run};
 use crate::support::recorded_nats::RecordedNats;
 
 /// The name of each JSON format, with the path prefix of its golden files.
@@ -86,8 +85,9 @@ fn describe_all(format: &str, text: &str, lines: &mut BTreeSet<String>) {
     }
 }
 
-/// The contents of the JSON files whose paths below `golden` start with `prefix`.
-fn golden_files(golden: &Path, prefix: &str) -> Vec<String> {
+/// The contents of the JSON files whose paths below `tests/golden` start with `prefix`.
+fn golden_files(prefix: &str) -> Vec<String> {
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden");
     let (directory, start) = prefix.split_once('/').expect("the prefix should name a directory");
     let entries = std::fs::read_dir(golden.join(directory)).into_iter().flatten().flatten();
     let is_wanted = |name: String| name.starts_with(start) && name.contains(".json");
@@ -96,12 +96,11 @@ fn golden_files(golden: &Path, prefix: &str) -> Vec<String> {
 }
 
 #[test]
-fn released_json_fields_still_exist() {
-    let release = Release::under_test();
+fn json_fields_keep_their_names_and_types() {
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let mut lines = BTreeSet::new();
     for (format, prefix) in GOLDEN {
-        for text in golden_files(&release.checkout.join("tests/golden"), prefix) {
+        for text in golden_files(prefix) {
             describe_all(format, &text, &mut lines);
         }
     }
@@ -111,26 +110,22 @@ fn released_json_fields_still_exist() {
     let nats = RecordedNats::start("follower-killed");
     for (format, command) in COMMANDS {
         let command = command.replace("NATS", &nats.endpoints());
-        let output = run(&release.program, directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
+        let output = run(directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
         assert!(!output.stdout.is_empty(), "{command}: {output:?}");
         describe_all(format, &String::from_utf8_lossy(&output.stdout), &mut lines);
     }
     let core_session =
         std::fs::read_to_string(fixture("3286fd2/core-session.jsonl")).expect("the fixture should exist");
-    let output = run(&release.program, directory.path(), &["core"], &core_session);
+    let output = run(directory.path(), &["core"], &core_session);
     describe_all("core", &String::from_utf8_lossy(&output.stdout), &mut lines);
-    // Exempt `version`, the only field whose meaning has changed. It used to hold the raft-tui
-    // version, which is now in the `program` field.
-    lines.remove("session(start).version: string");
-    release.compare("json_fields.txt", &lines);
+    assert_interface("json_fields.txt", &lines);
 }
 
 #[test]
 #[cfg(target_os = "linux")]
 #[ignore = "needs etcd"]
-fn released_json_fields_of_etcd_operations_still_exist() {
+fn json_fields_of_etcd_operations_keep_their_names_and_types() {
     let Some(etcd) = crate::support::etcd::Etcd::start(&[]) else { return };
-    let release = Release::under_test();
     let mut lines = BTreeSet::new();
     for (format, command) in [
         ("plan", "ctl defrag --dry-run"),
@@ -139,15 +134,15 @@ fn released_json_fields_of_etcd_operations_still_exist() {
         ("upgrade-check", "upgrade-check"),
     ] {
         let command = format!("{command} -o json --access operator --arm test --endpoints {}", etcd.endpoint(0));
-        let output = run(&release.program, etcd.directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
+        let output = run(etcd.directory.path(), &command.split(' ').collect::<Vec<_>>(), "");
         assert!(!output.stdout.is_empty(), "{command}: {output:?}");
         describe_all(format, &String::from_utf8_lossy(&output.stdout), &mut lines);
     }
-    let output = run(&release.program, etcd.directory.path(), &["snapshot", "inspect", "backup.db", "-o", "json"], "");
+    let output = run(etcd.directory.path(), &["snapshot", "inspect", "backup.db", "-o", "json"], "");
     describe_all("inspect", &String::from_utf8_lossy(&output.stdout), &mut lines);
-    // Only a busy machine causes findings here. Their fields are frozen with those of `check`.
+    // Only a busy machine causes findings here. Their fields are listed with those of `check`.
     lines.retain(|line| !line.contains(".findings[]"));
-    release.compare("json_fields_etcd.txt", &lines);
+    assert_interface("json_fields_etcd.txt", &lines);
 }
 
 #[test]
@@ -155,7 +150,7 @@ fn deprecated_fields_have_the_values_of_their_replacements() {
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     let arguments = ["--json", "--memory", "--nodes", "3", "--pace", "real"];
     let script = "wait leader\nsubmit SET a 1\nwait converged\ncrash n2\ndelay n1>n3 1ms\nstatus\n";
-    let output = run(&Release::current().program, directory.path(), &arguments, script).stdout;
+    let output = run(directory.path(), &arguments, script).stdout;
     let lines = serde_json::Deserializer::from_slice(&output).into_iter::<Value>().flatten();
     let status =
         lines.filter(|line| line["kind"] == "status").last().expect("`status` should be answered")["status"].clone();

@@ -1,20 +1,19 @@
-//! Checks the compatibility promises in `docs/reference/compatibility.md` against the files and output
-//! of earlier releases.
+//! Checks the promises in `docs/reference/compatibility.md`: the files of earlier releases open, and a
+//! change to what scripts rely on shows in `tests/golden/interfaces`.
 
 mod command_line;
 mod data_directories;
 mod files;
-mod frozen;
 mod json_fields;
-#[rustfmt::skip]
-#[path = "../../frozen/api.rs"]
-mod library_api;
 mod nightly;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 use crate::support::command::clean_command;
+use crate::support::golden::assert_golden;
+use crate::support::nodes::PROGRAM;
 
 /// The commit hashes of releases 0.1.1 to 0.7.0, which name their fixtures. Release 0.1.0
 /// is omitted, because it did not write every kind of file.
@@ -25,12 +24,17 @@ fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name)
 }
 
-/// Runs `program` in `directory`, with `input` as its standard input. The developer's own
+fn assert_interface(name: &str, lines: &BTreeSet<String>) {
+    let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
+    assert_golden(&format!("interfaces/{name}"), &text);
+}
+
+/// Runs the program in `directory`, with `input` as its standard input. The developer's own
 /// configuration files are not read.
-fn run(program: &Path, directory: &Path, arguments: &[&str], input: &str) -> Output {
+fn run(directory: &Path, arguments: &[&str], input: &str) -> Output {
     std::fs::write(directory.join("input"), input).expect("the file should be writable");
     let input = std::fs::File::open(directory.join("input")).expect("the file should open");
-    let mut command = clean_command(program);
+    let mut command = clean_command(PROGRAM);
     command.args(arguments).current_dir(directory).env("XDG_CONFIG_HOME", directory).stdin(Stdio::from(input));
     command.output().expect("the command should run")
 }

@@ -165,7 +165,6 @@ mod tests {
         let page = String::from_utf8(page).unwrap();
         let mut gauges: Vec<_> = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
         gauges.sort_unstable();
-        let frozen: Vec<_> = include_str!("../../../../tests/frozen/metrics_of_check.txt").lines().collect();
-        assert_eq!(gauges, frozen);
+        crate::support::golden::assert_golden("interfaces/metrics_of_check.txt", &(gauges.join("\n") + "\n"));
     }
 }

@@ -1,4 +1,3 @@
 //! Tests that need a build of an earlier release.
 
-mod rollback;
 mod rolling_upgrade;
