@@ -181,7 +181,7 @@ impl LineFormat {
                     Answer::Client { outcome, node, elapsed } => {
                         object.add_outcome(outcome, *node, elapsed.as_micros(), commands);
                     }
-                    Answer::Status(view) => object.status = Some(StatusDocument::for_answer(view)),
+                    Answer::Status(view) => object.status = Some(StatusDocument::of(view)),
                     Answer::Done(_) => {}
                     Answer::TimedOut { .. } => object.code = Some(RefusalCode::TimedOut.name()),
                     Answer::Refused { code, .. } => object.code = Some(code.name()),

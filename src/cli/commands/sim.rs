@@ -513,7 +513,7 @@ fn print_failure(
 ) -> io::Result<()> {
     let replay = arguments.replay(report.seed, limits);
     if arguments.output.is_json() {
-        let line = json!({"e": "failed", "event": "failed", "version": VERSION, "seed": report.seed.to_string(), "violation": violation, "at_us": at_us,
+        let line = json!({"e": "failed", "version": VERSION, "seed": report.seed.to_string(), "violation": violation, "at_us": at_us,
             "events": report.events, "replay": replay});
         return writeln!(out, "{line}");
     }
@@ -524,7 +524,7 @@ fn print_failure(
 fn print_shrunk(arguments: &SimArguments, out: &mut dyn Write, seed: u64, shrunk: &Shrunk) -> io::Result<()> {
     let replay = arguments.replay(seed, &shrunk.limits);
     if arguments.output.is_json() {
-        let line = json!({"e": "shrunk", "event": "shrunk", "version": VERSION, "seed": seed.to_string(), "faults": shrunk.faults, "runs": shrunk.runs,
+        let line = json!({"e": "shrunk", "version": VERSION, "seed": seed.to_string(), "faults": shrunk.faults, "runs": shrunk.runs,
             "events": shrunk.report.events, "replay": replay});
         return writeln!(out, "{line}");
     }
@@ -551,7 +551,7 @@ fn print_totals(
             .iter()
             .map(|situation| (situation.name().to_owned(), json!(totals.coverage.count(*situation))))
             .collect();
-        let line = json!({"e": "ended", "event": "ended", "version": VERSION, "seeds": totals.seeds, "events": totals.events, "faults": totals.faults,
+        let line = json!({"e": "ended", "version": VERSION, "seeds": totals.seeds, "events": totals.events, "faults": totals.faults,
             "virtual_s": totals.virtual_us / 1_000_000, "answered": totals.answered, "failed": totals.failed.len(),
             "elapsed_ms": elapsed.as_millis() as u64, "events_per_second": per_second(totals.events, elapsed),
             "marks": marks, "missing": names});

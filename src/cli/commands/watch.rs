@@ -182,7 +182,7 @@ fn status_line(form: LineFormat, view: &ClusterView) -> String {
             format!("= {}{masked}", form.transliterate(&summary(view)))
         }
         // Serializing plain strings and numbers cannot fail.
-        LineFormat::Json => serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::for_watch(view) })
+        LineFormat::Json => serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::of(view) })
             .unwrap_or_default(),
     }
 }

@@ -3,7 +3,6 @@
 //! Every JSON line and document includes `VERSION`. No text contains terminal control characters.
 
 pub mod coverage;
-mod deprecated;
 pub mod finding;
 pub mod forecast;
 pub mod status;

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::coverage::CoverageDocument;
-use super::deprecated::{self, AnswerNodeFields, TopLevelFields};
 use super::finding::FindingDocument;
 use super::{Number, VERSION};
 use crate::insight::{self, Assessment, Verdict};
@@ -32,8 +31,6 @@ pub struct StatusDocument {
     findings: Vec<FindingDocument>,
     #[serde(skip_serializing_if = "Option::is_none")]
     coverage: Option<CoverageDocument>,
-    #[serde(flatten)]
-    deprecated: Option<TopLevelFields>,
 }
 
 #[derive(Debug, Serialize)]
@@ -41,8 +38,6 @@ struct ClusterStatus {
     name: String,
     engine: String,
     hosting: &'static str,
-    /// Deprecated: use `hosting`.
-    held: &'static str,
     at_us: Number,
     /// The time of day in UTC, by the clock of this machine.
     at: Option<String>,
@@ -110,7 +105,7 @@ struct RuleStatus {
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct FaultStatus {
+struct FaultStatus {
     number: u64,
     text: String,
     nodes: Vec<String>,
@@ -121,7 +116,7 @@ pub(super) struct FaultStatus {
 }
 
 #[derive(Debug, Serialize)]
-pub(super) struct AlarmStatus {
+struct AlarmStatus {
     number: Number,
     node: String,
     kind: &'static str,
@@ -138,8 +133,6 @@ struct NodeStatus {
     native_id: String,
     address: Option<String>,
     run_state: &'static str,
-    /// Deprecated: use `run_state`.
-    reach: &'static str,
     /// Whether the node participates in the cluster, such as `up` or `silent`.
     presence: &'static str,
     #[serde(rename = "why")]
@@ -164,8 +157,6 @@ struct NodeStatus {
     sources: Option<Vec<SourceReport>>,
     #[serde(flatten)]
     native: NativeStatus,
-    #[serde(flatten)]
-    deprecated: Option<AnswerNodeFields>,
 }
 
 /// The fields that only native nodes report. They are `null` for other nodes.
@@ -179,9 +170,6 @@ struct NativeStatus {
     messages: Option<Messages>,
     dropped: Option<Drops>,
     listener: Option<Listener>,
-    /// Deprecated: use `listener`.
-    #[serde(rename = "door")]
-    deprecated_listener: Option<Listener>,
     elections: Option<Number>,
     digest: Option<String>,
 }
@@ -280,27 +268,12 @@ impl StatusDocument {
             cluster: ClusterStatus::of(view),
             faults: view.faults.iter().map(|fault| safe(&fault.text)).collect(),
             nodes: view.nodes.iter().map(|node| NodeStatus::of(view, node)).collect(),
-            deprecated: None,
         }
     }
 
     /// Builds the output of `raft-tui status`, which also says what it covers.
     pub(crate) fn for_command(view: &ClusterView, assessment: &Assessment) -> Self {
         Self { coverage: CoverageDocument::of(view), ..Self::with(view, assessment) }
-    }
-
-    /// Builds the response to the `status` operation, including its deprecated fields.
-    pub(crate) fn for_answer(view: &ClusterView) -> Self {
-        let mut document = Self::of(view);
-        for (status, node) in document.nodes.iter_mut().zip(&view.nodes) {
-            status.deprecated = Some(AnswerNodeFields::of(node));
-        }
-        Self { deprecated: Some(TopLevelFields::of_answer(view, document.cluster.mode_left_us)), ..document }
-    }
-
-    /// Builds a line of `watch` output, including its deprecated fields.
-    pub(crate) fn for_watch(view: &ClusterView) -> Self {
-        Self { deprecated: Some(TopLevelFields::of_watch(view)), ..Self::of(view) }
     }
 }
 
@@ -329,7 +302,6 @@ impl ClusterStatus {
             name: safe(&view.name),
             engine: safe(&view.engine.name),
             hosting: session.hosting.name(),
-            held: deprecated::held(session.hosting),
             at_us: Number(view.now.as_micros()),
             at: view.unix_time_at(view.now).map(|at| utc(at.since_start())),
             pace: view.pace.to_string(),
@@ -393,7 +365,7 @@ impl RuleStatus {
 }
 
 impl FaultStatus {
-    pub(super) fn of(fault: &ActiveFault) -> Self {
+    fn of(fault: &ActiveFault) -> Self {
         Self {
             number: fault.number,
             text: safe(&fault.text),
@@ -407,7 +379,7 @@ impl FaultStatus {
 }
 
 impl AlarmStatus {
-    pub(super) fn of(alarm: &Alarm) -> Self {
+    fn of(alarm: &Alarm) -> Self {
         Self {
             number: Number(alarm.number),
             node: alarm.node.to_string(),
@@ -435,7 +407,6 @@ impl NodeStatus {
             native_id: node.label.as_ref().map_or_else(|| node.id.to_string(), |label| safe(&label.native_id)),
             address: connection.and_then(|connection| text(&connection.address)),
             run_state: node.run_state.name(),
-            reach: deprecated::run_state(&node.run_state),
             presence: insight::presence(view, node).name(),
             reason: run_state_reason(&node.run_state),
             failure: connection.and_then(|connection| connection.failure).map(ConnectFailure::name),
@@ -468,7 +439,6 @@ impl NodeStatus {
             }),
             sources: vitals.polling.as_ref().map(|polling| polling.sources.iter().map(source).collect()),
             native: node.native.as_deref().map(NativeStatus::of).unwrap_or_default(),
-            deprecated: None,
         }
     }
 }
@@ -485,7 +455,6 @@ impl NativeStatus {
             messages: Some(Messages::of(metrics)),
             dropped: traffic.as_ref().map(Drops::of),
             listener: traffic.as_ref().map(Listener::of),
-            deprecated_listener: traffic.as_ref().map(Listener::of),
             elections: Some(Number(metrics.elections)),
             digest: Some(format!("{:032x}", status.digest.0)),
         }

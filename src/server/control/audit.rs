@@ -60,12 +60,9 @@ pub(crate) struct AuditEntry {
 /// The JSON representation of an audit log line.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Line {
-    /// The version of the line's format. Release 0.1.0 wrote only `format`, not this field.
+    /// The version of the line's format. The lines of release 0.1.0 lack it.
     #[serde(default)]
     version: u32,
-    /// The deprecated name for `version`. It is missing from lines written by release 0.1.1.
-    #[serde(default)]
-    format: u32,
     number: u64,
     /// The time of the entry, in UTC.
     at: String,
@@ -244,7 +241,6 @@ impl Log {
         };
         let line = Line {
             version: 1,
-            format: 1,
             number: self.number,
             at: utc(at.duration_since(UNIX_EPOCH).unwrap_or_default()),
             who: sanitize(entry.actor),

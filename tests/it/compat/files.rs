@@ -14,6 +14,9 @@ use crate::support::terminal::Terminal;
 /// The releases that have a recorder and routes.
 const SINCE_0_3: &[&str] = RELEASES.split_at(2).1;
 
+/// Fields of old status documents that only repeated `hosting`, `run_state` and `listener`.
+const REMOVED_FIELDS: [&str; 3] = ["held", "reach", "door"];
+
 fn path(name: &str) -> String {
     fixture(name).to_str().expect("the path should be UTF-8").to_owned()
 }
@@ -50,7 +53,11 @@ fn backups_from_old_releases_restore() {
 fn assert_contains(path: &str, old: &Value, new: &Value) {
     match old {
         Value::Object(fields) => {
-            fields.iter().for_each(|(name, field)| assert_contains(&format!("{path}.{name}"), field, &new[name]));
+            for (name, field) in fields {
+                if !REMOVED_FIELDS.contains(&name.as_str()) {
+                    assert_contains(&format!("{path}.{name}"), field, &new[name]);
+                }
+            }
         }
         Value::Array(items) => {
             items

@@ -47,7 +47,7 @@ const COMMANDS: &[(&str, &str)] = &[
 const MAPS: &[&str] = &["by_type", "by_peer", "marks"];
 
 /// The fields that hold the record type in JSON Lines output.
-const KINDS: &[&str] = &["e", "ev", "event", "cmd"];
+const KINDS: &[&str] = &["e", "ev", "cmd"];
 
 /// Adds the schema of `value` to `lines`, recursively. Each value adds two lines: `path` and `path:
 /// type`. A null adds only the first.
@@ -143,27 +143,4 @@ fn json_fields_of_etcd_operations_keep_their_names_and_types() {
     // Only a busy machine causes findings here. Their fields are listed with those of `check`.
     lines.retain(|line| !line.contains(".findings[]"));
     assert_interface("json_fields_etcd.txt", &lines);
-}
-
-#[test]
-fn deprecated_fields_have_the_values_of_their_replacements() {
-    let directory = tempfile::tempdir().expect("the temp dir should be created");
-    let arguments = ["--json", "--memory", "--nodes", "3", "--pace", "real"];
-    let script = "wait leader\nsubmit SET a 1\nwait converged\ncrash n2\ndelay n1>n3 1ms\nstatus\n";
-    let output = run(directory.path(), &arguments, script).stdout;
-    let lines = serde_json::Deserializer::from_slice(&output).into_iter::<Value>().flatten();
-    let status =
-        lines.filter(|line| line["kind"] == "status").last().expect("`status` should be answered")["status"].clone();
-    assert_eq!((&status["held"], &status["cluster"]["held"]), (&"lab".into(), &"lab".into()));
-    for field in ["at_us", "pace", "stopped", "leader", "writes", "mode", "mode_left_us", "chaos", "alarms"] {
-        assert_eq!(status[field], status["cluster"][field], "{field}");
-    }
-    assert_eq!(status["active_faults"][0]["text"], "delay n1>n3 1ms");
-    assert_eq!(status["nodes"][1]["life"], "crashed");
-    for node in status["nodes"].as_array().expect("the field should be an array") {
-        let old = ["node", "life", "reach", "door", "last_index", "last_term", "first"].map(|field| &node[field]);
-        let log = &node["log"];
-        let state = &node["run_state"];
-        assert_eq!(old, [&node["id"], state, state, &node["listener"], &log["last"], &log["last_term"], &log["first"]]);
-    }
 }
