@@ -13,18 +13,6 @@ use crate::model::grammar::Grammar;
 /// The subcommands whose positional arguments spell out an operation, such as `SET key value`.
 const TAKE_OPERATIONS: [&str; 3] = ["submit", "read", "ctl"];
 
-/// The aliases from etcdctl. Where an operation needs a value, they are that value, as in earlier releases.
-const BORROWED_FLAGS: [&str; 8] = [
-    "-w",
-    "--write-out",
-    "--cacert",
-    "--cert",
-    "--key",
-    "--dial-timeout",
-    "--command-timeout",
-    "--insecure-skip-tls-verify",
-];
-
 /// Returns the flag of `command` that `word` refers to, if any. The boolean is true if `word` also
 /// contains the value, as in `--output=json`.
 pub(super) fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, bool)> {
@@ -78,9 +66,7 @@ pub(super) fn protect_values(mut command: &Command, line: &[OsString]) -> Result
     };
     let takes_operations = TAKE_OPERATIONS.contains(&command.get_name());
     while let Some(word) = words.next_if(|word| *word != "--") {
-        let is_value = BORROWED_FLAGS.contains(&word) && lacks_value(command.get_name(), &operands);
         match flag(command, word) {
-            _ if is_value => operands.push(word.to_owned()),
             Some((arg, false)) if arg.get_action().takes_values() && arg.get_num_args().is_none() => {
                 let value =
                     words.next_if(|next| *next != "--" && flag(command, next).is_none() && !looks_like_flag(next));

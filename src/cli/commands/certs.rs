@@ -36,7 +36,7 @@ const FILE_EXISTS: &str = "the file already exists; remove it, use --renew, or c
 #[derive(Clone, Debug, Args)]
 pub struct CertsArguments {
     /// Output directory; created if missing
-    #[arg(long, short_alias = 'o', value_name = "DIR")]
+    #[arg(long, value_name = "DIR")]
     pub out: PathBuf,
 
     /// Number of nodes. If the directory already has a CA, only missing certificates are created

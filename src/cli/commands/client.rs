@@ -61,10 +61,6 @@ pub struct ClientArguments {
     #[arg(long, short = 'o', value_name = "FORM", value_parser = ["json", "jsonl"])]
     pub output: Option<String>,
 
-    /// Same as `-o jsonl`
-    #[arg(long, hide = true)]
-    pub jsonl: bool,
-
     /// Reason to record in the nodes' audit logs [default: record nothing]
     #[arg(long, value_name = "REASON")]
     pub arm: Option<String>,

@@ -140,7 +140,7 @@ pub struct SimArguments {
     pub mutants: Option<Vec<String>>,
 
     /// Inject only the faults with these numbers (from --shrink)
-    #[arg(long = "only-faults", alias = "keep", value_name = "LIST", value_delimiter = ',', num_args = 0.., value_parser = number)]
+    #[arg(long = "only-faults", value_name = "LIST", value_delimiter = ',', num_args = 0.., value_parser = number)]
     pub keep: Option<Vec<usize>>,
 
     /// Maximum number of clients (from --shrink)

@@ -32,10 +32,6 @@ pub(crate) const EXAMPLE: &str = "Examples:
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct WatchArguments {
-    /// Same as `-o jsonl`
-    #[arg(long, hide = true)]
-    pub jsonl: bool,
-
     /// Stop after this time [default: run until interrupted]
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     pub span: Option<Duration>,
@@ -61,8 +57,8 @@ pub struct WatchArguments {
 impl WatchArguments {
     fn form(&self) -> LineFormat {
         match self.output.output {
-            Output::Table if !self.jsonl => LineFormat::text_for_locale(),
-            Output::Table | Output::Json | Output::Jsonl => LineFormat::Json,
+            Output::Table => LineFormat::text_for_locale(),
+            Output::Json | Output::Jsonl => LineFormat::Json,
         }
     }
 }
@@ -182,7 +178,8 @@ fn status_line(form: LineFormat, view: &ClusterView) -> String {
             format!("= {}{masked}", form.transliterate(&summary(view)))
         }
         // Serializing plain strings and numbers cannot fail.
-        LineFormat::Json => serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::of(view) })
-            .unwrap_or_default(),
+        LineFormat::Json => {
+            serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::of(view) }).unwrap_or_default()
+        }
     }
 }

@@ -164,7 +164,7 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
     let watched = std::thread::scope(|scope| {
         let watches = [
             vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=true"],
-            vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values", "--jsonl"],
+            vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values", "-o", "jsonl"],
             vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=false"],
         ];
         let watches = watches.map(|arguments| scope.spawn(move || program(&arguments)));

@@ -271,7 +271,7 @@ fn election_trials_print_samples_and_summary() {
     let summary = &lines[20]["summary"];
     assert_eq!((summary["trials"].as_u64(), summary["p50_us"].as_u64()), (Some(20), times[9]), "{printed}");
     assert_eq!(run(&["-o", "jsonl"]).1, printed, "the same seed should give the same trials");
-    assert_eq!(run(&["--timeout", "155ms-300ms"]).0, Some(64), "timeouts should be whole ticks");
+    assert_eq!(run(&["--election-timeout", "155ms-300ms"]).0, Some(64), "timeouts should be whole ticks");
 }
 
 #[test]

@@ -108,7 +108,7 @@ fn whitespace_in_lists_and_byte_order_marks_are_accepted() {
     let (code, printed) = run(plain, "\u{feff}wait leader\nsubmit SET a 1\n".as_bytes());
     assert!(code == 0 && printed.contains("= wait leader"), "{code} {printed}");
     let line = "\u{feff}{\"op\":1,\"f\":\"set\",\"k\":\"a\",\"a\":\"1\"}\n";
-    let (code, printed) = run(program(&["client", "--jsonl", "--endpoints", "lab:1"]), line.as_bytes());
+    let (code, printed) = run(program(&["client", "-o", "jsonl", "--endpoints", "lab:1"]), line.as_bytes());
     assert!(code == 0 && printed.contains("\"e\":\"ok\""), "{code} {printed}");
     let (code, printed) = run(program(&["core"]), "\u{feff}{\"cmd\":\"nodes\",\"n\":1}\n".as_bytes());
     assert!(code == 0 && printed.contains("\"nodes\":[\"n1\"]"), "{code} {printed}");
@@ -265,8 +265,9 @@ fn input_errors_appear_once_and_show_valid_syntax() {
 #[ignore = "real time"]
 fn jsonl_client_fails_each_request_at_its_timeout_when_cluster_is_down() {
     let mut nodes = Nodes::start(1, false);
-    let mut client =
-        program(&["client", "--jsonl", "--endpoints", &nodes.address(1)]).spawn().expect("the process should start");
+    let mut client = program(&["client", "-o", "jsonl", "--endpoints", &nodes.address(1)])
+        .spawn()
+        .expect("the process should start");
     let mut input = client.stdin.take().expect("the stream should be piped");
     let mut answers = BufReader::new(client.stdout.take().expect("the stream should be piped")).lines();
     let mut next = || answers.next().expect("the client should answer").expect("the output should be UTF-8");

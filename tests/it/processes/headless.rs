@@ -229,7 +229,7 @@ fn exit_codes_distinguish_usage_errors_refusals_and_failures() {
 #[test]
 fn watch_exits_silently_when_stdout_closes() {
     let mut child = clean_command(PROGRAM)
-        .args(["watch", "--jsonl", "--endpoints", "lab:3"])
+        .args(["watch", "-o", "jsonl", "--endpoints", "lab:3"])
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()

@@ -222,7 +222,7 @@ mod nightly {
             return;
         }
         let shell = Shell::new();
-        shell.ok("raft-tui certs -o . -n 4");
+        shell.ok("raft-tui certs --out . -n 4");
         let [ca, cert, key] = ["ca.pem", "n{id}.pem", "n{id}.key"].map(|name| shell.path(name).display().to_string());
         let flags = [
             "--tls-ca",

@@ -26,7 +26,7 @@ impl Client {
     fn start(controls: &[u16]) -> Self {
         let endpoints: Vec<_> = controls.iter().map(|port| format!("127.0.0.1:{port}")).collect();
         let mut command = clean_command(PROGRAM);
-        command.args(["client", "--jsonl", "--endpoints", &endpoints.join(",")]);
+        command.args(["client", "-o", "jsonl", "--endpoints", &endpoints.join(",")]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("the process should start");
         let answers = BufReader::new(child.stdout.take().expect("the stream should be piped")).lines();
         Self { input: child.stdin.take(), child, answers }
@@ -346,7 +346,7 @@ fn missing_token_is_reported_once_and_fails_each_client_request() {
     let (code, _, printed) = run(&["status"], "");
     assert!(code == Some(77) && printed.matches("it requires a token").count() == 1, "{printed}");
     let lines = "{\"op\":1,\"f\":\"get\",\"k\":\"a\"}\n{\"op\":2,\"f\":\"set\",\"k\":\"a\",\"a\":\"1\"}\n";
-    let (code, answers, printed) = run(&["client", "--jsonl"], lines);
+    let (code, answers, printed) = run(&["client", "-o", "jsonl"], lines);
     assert!(code == Some(77) && printed.matches("it requires a token").count() == 1, "{printed}");
     assert_eq!(
         answers.lines().filter(|line| line.contains("\"fail\"") && line.contains("a token")).count(),

@@ -39,7 +39,7 @@ pub(super) async fn assert_value(client: &Client, value: &'static str) -> TestRe
 #[ignore = "real time"]
 async fn server_with_custom_storage_can_join_lead_restart_and_back_up() -> TestResult {
     let shell = Shell::new();
-    shell.ok("raft-tui certs -o . -n 2; raft-tui token operator app --file tokens");
+    shell.ok("raft-tui certs --out . -n 2; raft-tui token operator app --file tokens");
     let addresses: Vec<_> = free_ports(2).iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let secured = |id| {
         let file = |suffix| shell.path(&format!("n{id}{suffix}"));

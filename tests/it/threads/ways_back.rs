@@ -122,10 +122,10 @@ fn certs_can_be_run_again_after_it_failed_to_write() {
         for bytes in [0, 512] {
             let shell = Shell::new();
             setrlimit(Resource::Fsize, Rlimit { current: Some(bytes), ..usual }).unwrap();
-            let limited = shell.run("trap '' XFSZ; raft-tui certs -o pki -n 3");
+            let limited = shell.run("trap '' XFSZ; raft-tui certs --out pki -n 3");
             setrlimit(Resource::Fsize, usual).unwrap();
             assert!(limited.code != 0 && limited.text.contains("too large"), "{limited:?}");
-            shell.ok("raft-tui certs -o pki -n 3 && test -s pki/n3.pem");
+            shell.ok("raft-tui certs --out pki -n 3 && test -s pki/n3.pem");
         }
     });
 }

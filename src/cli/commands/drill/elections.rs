@@ -43,7 +43,7 @@ pub struct ElectionsArguments {
     pub latency: (u64, u64),
 
     /// Election timeout range; the heartbeat interval is half the minimum
-    #[arg(long = "election-timeout", alias = "timeout", value_name = "LO-HI", default_value = "150ms-300ms", value_parser = range)]
+    #[arg(long = "election-timeout", value_name = "LO-HI", default_value = "150ms-300ms", value_parser = range)]
     pub timeout: (u64, u64),
 
     /// Timer resolution

@@ -31,7 +31,7 @@ const WHOLE_FILES: &[(&str, &str, InputLimit)] = &[
 fn with_samples() -> Shell {
     let shell = Shell::new();
     shell.ok("raft-tui drill show kill-leader > drill; raft-tui scene show elect > scene; raft-tui theme show nord > theme
-        raft-tui certs -o . -n 1; raft-tui token viewer v --file tokens; RAFT_TUI_CONFIG=contexts raft-tui context set a --endpoints lab:1
+        raft-tui certs --out . -n 1; raft-tui token viewer v --file tokens; RAFT_TUI_CONFIG=contexts raft-tui context set a --endpoints lab:1
         touch file.toml; chmod 600 file.toml");
     shell.write("config", "# mine\nnodes = 3\n");
     shell.write("node", NODE_TOML);

@@ -126,7 +126,8 @@ fn invalid_output_path_is_refused_before_any_work() {
             shell.expect(&format!("raft-tui {}", command.replace('@', file)), code, &[file, reason]);
         }
     }
-    for command in files_only.into_iter().chain(["certs -o @", "man --out @", "drill run quick --report @", "-d @"]) {
+    for command in files_only.into_iter().chain(["certs --out @", "man --out @", "drill run quick --report @", "-d @"])
+    {
         shell.expect(&format!("raft-tui {}", command.replace('@', "-")), 64, &["cannot be `-`"]);
     }
     shell.ok("ln run.rtd same.rtd");

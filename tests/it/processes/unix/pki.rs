@@ -27,7 +27,7 @@ fn unusable_certificate_is_refused_with_reason() {
         return;
     }
     let shell = Shell::new();
-    shell.ok("raft-tui certs -o . -n 1");
+    shell.ok("raft-tui certs --out . -n 1");
     let check = |cert: &str, key: &str, code, reason: &str| {
         shell.expect(
             &format!("raft-tui {NODE} --check -d data --tls-ca ca.pem --tls-cert {cert} --tls-key {key}"),
@@ -60,7 +60,7 @@ fn expiry_warnings_start_in_last_quarter_of_certificate_lifetime() {
         return;
     }
     let shell = Shell::new();
-    shell.ok("raft-tui certs -o . -n 1");
+    shell.ok("raft-tui certs --out . -n 1");
     for (days, warned_hours) in [(1, 6), (8, 48), (400, 30 * 24)] {
         issue(&shell, "P-256", NAME, days);
         let tls = Tls::load(&shell.path("ca.pem"), &shell.path("own.pem"), &shell.path("own.key"))
@@ -79,11 +79,11 @@ fn certs_adds_nodes_to_an_existing_ca() {
         return;
     }
     let shell = Shell::new();
-    shell.ok("raft-tui certs -o . -n 1; cat ca.* n1.* > before; raft-tui certs -o . -n 2; raft-tui certs -o . --add 'n31, 32'");
+    shell.ok("raft-tui certs --out . -n 1; cat ca.* n1.* > before; raft-tui certs --out . -n 2; raft-tui certs --out . --add 'n31, 32'");
     shell.ok("cat ca.* n1.* | cmp - before; openssl verify -CAfile ca.pem n2.pem n31.pem n32.pem");
     for node in ["n2", "n31", "n32"] {
         shell.expect(&format!("openssl x509 -in {node}.pem -noout -text"), 0, &["DNS:node.raft-tui"]);
     }
-    shell.expect("raft-tui certs -o . --add 3,2", 73, &["n2.pem"]);
+    shell.expect("raft-tui certs --out . --add 3,2", 73, &["n2.pem"]);
     assert!(!shell.path("n3.key").exists());
 }
