@@ -29,7 +29,8 @@ impl Cluster {
     fn new() -> Self {
         let configuration = Configuration::first(3);
         let nodes = (1..=3).map(|id| {
-            let options = Options { snapshot_entries: u64::MAX, ..Options::new(NodeId(id), configuration.clone()) };
+            let mut options = Options::new(NodeId(id), configuration.clone());
+            options.snapshot_entries = u64::MAX;
             Raft::new(options, Recovered { epoch: raft_tui::raft::Epoch(1), ..Recovered::default() }, 1)
         });
         let mut cluster = Self { nodes: nodes.collect(), wire: VecDeque::new(), tickets: 0, now_us: 0 };

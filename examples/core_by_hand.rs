@@ -6,7 +6,7 @@
 //! `cargo run --example core_by_hand`
 #![expect(clippy::print_stdout, reason = "it shows what happens")]
 
-use raft_tui::cores::Cores;
+use raft_tui::harness::Cores;
 use raft_tui::raft::NodeId;
 
 fn main() {

@@ -63,8 +63,7 @@ pub mod check;
 #[doc(hidden)]
 pub mod node;
 
-pub mod cores;
-pub use cores as harness;
+pub mod harness;
 
 #[doc(hidden)]
 pub mod server;
@@ -113,7 +112,7 @@ pub mod tui;
 pub mod cli;
 
 pub use embed::{
-    Applied, Client, ClientBuilder, Cluster, ClusterAdmin, ClusterBuilder, ConnectError, ErrorKind, NodeError,
+    Applied, Client, ClientBuilder, Cluster, ClusterAdmin, ClusterBuilder, ConnectError, ErrorKind, Failure, NodeError,
     Notification, NotificationKind, Notifications, OperationError, ReadError, Server, ServerBuilder, ServerHandle,
     ServerStatus, SubmitError,
 };

@@ -1,6 +1,6 @@
 //! Notes for standard error, about keys, values and listings that may not be what the user expects.
 
-use crate::machine::kv::{LIST_MAX, PREVIEW_ENTRIES, Query, print_word};
+use crate::machine::kv::{KvQuery, LIST_MAX, PREVIEW_ENTRIES, print_word};
 use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::{Answer, Operation};
 use crate::node::ClientOutcome;
@@ -32,7 +32,7 @@ pub(super) fn on_listing(operation: &Operation, value: &ReplyValue, commands: &d
     if !machine::is_default(commands) {
         return None;
     }
-    let Ok(Query::Page(page)) = Query::decode(query) else { return None };
+    let page = KvQuery::decode(query).ok()?.page()?;
     let prefix = if page.prefix.is_empty() { "''".to_owned() } else { argument(&page.prefix) };
     match entries.last() {
         Some((last, _)) if *more => Some(format!(

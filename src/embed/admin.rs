@@ -36,7 +36,7 @@ fn validate_address(peer_address: impl Into<String>) -> Result<String, Operation
 }
 
 fn refused(failure: &Failure) -> OperationError {
-    OperationError::Refused(failure.labeled())
+    OperationError::Refused(failure.clone())
 }
 
 impl ClusterAdmin {

@@ -60,6 +60,7 @@ pub struct Client {
 
 /// The result of a command that was committed and applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Applied {
     /// The state machine's reply.
     pub reply: Bytes,
@@ -92,27 +93,26 @@ impl Client {
     /// Keep commands and replies to 1,000,000 bytes. A server refuses a frame of over 1 MiB with
     /// [`InvalidInput`](crate::ErrorKind::InvalidInput).
     pub async fn submit(&self, command: impl Into<Bytes>) -> Result<Applied, SubmitError> {
-        let not_applied = |failure: Failure| SubmitError::NotApplied(failure.labeled());
         let command: Bytes = command.into();
         let limit = COMMAND_BYTES_MAX - STAMP_BYTES;
         if command.len() > limit {
             let message = format!("a command of {} bytes is too long; the limit is {limit}", command.len());
-            return Err(not_applied(Failure::new(ErrorKind::InvalidInput, message)));
+            return Err(SubmitError::NotApplied(Failure::new(ErrorKind::InvalidInput, message)));
         }
         let operation = Operation::Submit { command, via: None };
         let mut result = self.session.request(operation.clone(), None).await;
         if matches!(result, Ok(Answer::Refused { code: RefusalCode::NotArmed, .. })) {
-            Box::pin(self.arm()).await.map_err(not_applied)?;
+            Box::pin(self.arm()).await.map_err(SubmitError::NotApplied)?;
             result = self.session.request(operation, None).await;
         }
         match result {
             Ok(Answer::Client { outcome: ClientOutcome::Applied { position, reply }, .. }) => {
                 Ok(Applied { reply, index: position.index.0, term: position.term.0 })
             }
-            Ok(answer) if answer.is_uncertain() => Err(SubmitError::Unknown(self.failure(&answer).labeled())),
-            Ok(answer) => Err(not_applied(self.failure(&answer))),
-            Err(NoReply::OutcomeUnknown) => Err(SubmitError::Unknown(Failure::cluster_stopped().labeled())),
-            Err(NoReply::NotSent) => Err(not_applied(Failure::cluster_stopped())),
+            Ok(answer) if answer.is_uncertain() => Err(SubmitError::Unknown(self.failure(&answer))),
+            Ok(answer) => Err(SubmitError::NotApplied(self.failure(&answer))),
+            Err(NoReply::OutcomeUnknown) => Err(SubmitError::Unknown(Failure::cluster_stopped())),
+            Err(NoReply::NotSent) => Err(SubmitError::NotApplied(Failure::cluster_stopped())),
         }
     }
 

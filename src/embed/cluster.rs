@@ -95,11 +95,6 @@ impl Cluster {
         self.wait(Condition::Converged, timeout).await
     }
 
-    /// An alias of [`wait_for_convergence`](Self::wait_for_convergence).
-    pub async fn wait_for_equal_nodes(&self, timeout: Duration) -> Result<(), OperationError> {
-        self.wait_for_convergence(timeout).await
-    }
-
     async fn wait(&self, condition: Condition, timeout: Duration) -> Result<(), OperationError> {
         self.operate(Operation::Wait { condition, timeout }).await
     }

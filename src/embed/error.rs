@@ -6,7 +6,7 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use super::ErrorKind;
-use super::failure::{Failure, label, without_label};
+use super::failure::Failure;
 use super::wording::for_library;
 use crate::server::host::{HaltReason, HostError};
 use crate::session::ClusterError;
@@ -15,28 +15,31 @@ use crate::session::ClusterError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SubmitError {
     /// The command was not applied and never will be. It is safe to submit it again.
-    NotApplied(String),
+    NotApplied(Failure),
     /// The outcome is unknown: the command may have been applied, or may still be applied later.
     /// Check the state before retrying, or use idempotent commands.
-    Unknown(String),
+    Unknown(Failure),
 }
 
 impl SubmitError {
     /// Returns the cause of the error.
     pub fn kind(&self) -> ErrorKind {
-        let (Self::NotApplied(text) | Self::Unknown(text)) = self;
-        label(text).unwrap_or(ErrorKind::Other)
+        *self.cause()
+    }
+
+    const fn cause(&self) -> &ErrorKind {
+        let (Self::NotApplied(failure) | Self::Unknown(failure)) = self;
+        &failure.kind
     }
 }
 
 impl fmt::Display for SubmitError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::NotApplied(text) => write!(f, "not applied: {}", without_label(text)),
-            Self::Unknown(text) => write!(
+            Self::NotApplied(failure) => write!(f, "not applied: {failure}"),
+            Self::Unknown(failure) => write!(
                 f,
-                "it is unknown whether the command was applied: {}; check with a read before you submit it again",
-                without_label(text)
+                "it is unknown whether the command was applied: {failure}; check with a read before you submit it again"
             ),
         }
     }
@@ -44,7 +47,7 @@ impl fmt::Display for SubmitError {
 
 impl Error for SubmitError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.kind().as_source()
+        Some(self.cause())
     }
 }
 
@@ -67,7 +70,7 @@ impl fmt::Display for ReadError {
 
 impl Error for ReadError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.kind().as_source()
+        Some(&self.0.kind)
     }
 }
 
@@ -119,7 +122,7 @@ impl fmt::Display for ConnectError {
 
 impl Error for ConnectError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.file_error.as_ref().and_then(|error| error.0.source()).or_else(|| self.kind().as_source())
+        self.file_error.as_ref().and_then(|error| error.0.source()).or(Some(&self.failure.kind))
     }
 }
 
@@ -138,7 +141,7 @@ const fn attach_kind(error: &ClusterError) -> ErrorKind {
 #[non_exhaustive]
 pub enum OperationError {
     /// The operation was rejected, for example because the node does not exist.
-    Refused(String),
+    Refused(Failure),
     /// The operation timed out. It may still take effect.
     TimedOut(String),
     /// A node halted because of a disk failure or a safety violation.
@@ -150,11 +153,15 @@ pub enum OperationError {
 impl OperationError {
     /// Returns the cause of the error.
     pub fn kind(&self) -> ErrorKind {
+        *self.cause()
+    }
+
+    const fn cause(&self) -> &ErrorKind {
         match self {
-            Self::Refused(text) => label(text).unwrap_or(ErrorKind::Other),
-            Self::TimedOut(_) => ErrorKind::TimedOut,
-            Self::Halted(_) => ErrorKind::Halted,
-            Self::Ended => ErrorKind::Stopped,
+            Self::Refused(failure) => &failure.kind,
+            Self::TimedOut(_) => &ErrorKind::TimedOut,
+            Self::Halted(_) => &ErrorKind::Halted,
+            Self::Ended => &ErrorKind::Stopped,
         }
     }
 }
@@ -162,7 +169,7 @@ impl OperationError {
 impl fmt::Display for OperationError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Refused(text) => f.write_str(without_label(text)),
+            Self::Refused(failure) => failure.fmt(f),
             Self::TimedOut(text) => write!(f, "timed out: {text}"),
             Self::Halted(text) => write!(f, "a node halted: {text}; see the log (`tracing`) for details"),
             Self::Ended => f.write_str("the cluster has stopped; start another one"),
@@ -172,7 +179,7 @@ impl fmt::Display for OperationError {
 
 impl Error for OperationError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.kind().as_source()
+        Some(self.cause())
     }
 }
 
@@ -185,10 +192,10 @@ pub enum NodeError {
     /// The data directory is locked, corrupt or full, or belongs to another node.
     Folder(String),
     /// A listen address could not be bound, or no node to join could be reached.
-    Address(String),
+    Address(Failure),
     /// The node was removed from its cluster, could not open its store, or halted because of a disk
     /// failure or a safety violation. [`kind`](Self::kind) tells these three apart.
-    Halted(String),
+    Halted(Failure),
     /// The nodes started but did not elect a leader in time.
     NoLeader(String),
 }
@@ -196,12 +203,15 @@ pub enum NodeError {
 impl NodeError {
     /// Returns the cause of the error.
     pub fn kind(&self) -> ErrorKind {
+        *self.cause()
+    }
+
+    const fn cause(&self) -> &ErrorKind {
         match self {
-            Self::Settings(_) => ErrorKind::InvalidInput,
-            Self::Folder(_) => ErrorKind::Storage,
-            Self::Address(text) => label(text).unwrap_or(ErrorKind::AddressUnavailable),
-            Self::Halted(text) => label(text).unwrap_or(ErrorKind::Halted),
-            Self::NoLeader(_) => ErrorKind::NoLeader,
+            Self::Settings(_) => &ErrorKind::InvalidInput,
+            Self::Folder(_) => &ErrorKind::Storage,
+            Self::Address(failure) | Self::Halted(failure) => &failure.kind,
+            Self::NoLeader(_) => &ErrorKind::NoLeader,
         }
     }
 }
@@ -210,7 +220,7 @@ impl fmt::Display for NodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Settings(text) | Self::Folder(text) => f.write_str(text),
-            Self::Address(text) | Self::Halted(text) => f.write_str(without_label(text)),
+            Self::Address(failure) | Self::Halted(failure) => failure.fmt(f),
             Self::NoLeader(text) => {
                 write!(f, "no leader was elected: {text}; check that the machine is not overloaded")
             }
@@ -220,7 +230,7 @@ impl fmt::Display for NodeError {
 
 impl Error for NodeError {
     fn source(&self) -> Option<&(dyn Error + 'static)> {
-        self.kind().as_source()
+        Some(self.cause())
     }
 }
 
@@ -236,7 +246,7 @@ impl From<ClusterError> for NodeError {
             | ClusterError::Full { .. }
             | ClusterError::AccessDenied { .. }
             | ClusterError::SeveralClusters { .. }
-            | ClusterError::UncertainCluster { .. } => Self::Address(Failure::new(attach_kind(&error), text).labeled()),
+            | ClusterError::UncertainCluster { .. } => Self::Address(Failure::new(attach_kind(&error), text)),
             ClusterError::Locked { .. }
             | ClusterError::StillRunning { .. }
             | ClusterError::NotAClusterDir { .. }
@@ -263,14 +273,14 @@ impl From<HostError> for NodeError {
             | HostError::Tls(_)
             | HostError::Halted { reason: HaltReason::Settings, .. } => Self::Settings(text),
             HostError::Peers(_) | HostError::Listen { .. } => {
-                Self::Address(Failure::new(ErrorKind::AddressUnavailable, text).labeled())
+                Self::Address(Failure::new(ErrorKind::AddressUnavailable, text))
             }
-            HostError::JoinUnreachable { .. } => Self::Address(Failure::new(ErrorKind::Unreachable, text).labeled()),
+            HostError::JoinUnreachable { .. } => Self::Address(Failure::new(ErrorKind::Unreachable, text)),
             HostError::DataDir { .. } | HostError::DataLost { .. } | HostError::Audit { .. } => Self::Folder(text),
             HostError::Halted { reason: reason @ (HaltReason::Removed | HaltReason::Violation), message } => {
-                Self::Halted(Failure::halted(reason, &message).labeled())
+                Self::Halted(Failure::halted(reason, &message))
             }
-            HostError::Halted { .. } => Self::Halted(Failure::new(ErrorKind::Storage, text).labeled()),
+            HostError::Halted { .. } => Self::Halted(Failure::new(ErrorKind::Storage, text)),
         }
     }
 }

@@ -1,8 +1,6 @@
 //! A kind and a message, from which the public errors are built.
-//!
-//! The released error enums have room for only a `String` in each variant. A variant that can have
-//! several kinds therefore stores `KIND: MESSAGE`. Only this file writes and reads that label; a
-//! kind is never inferred from the message itself.
+
+use std::fmt;
 
 use super::ErrorKind;
 use super::wording::for_library;
@@ -10,14 +8,22 @@ use crate::model::{Answer, ClusterView, ConnectFailure, Lockout, NodeView, RunSt
 use crate::node::ClientOutcome;
 use crate::node::driver::HaltReason;
 
+/// The details of an error whose variant can have several kinds. It displays as its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Failure {
+pub struct Failure {
     pub(super) kind: ErrorKind,
     pub(super) message: String,
 }
 
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
 impl Failure {
-    pub(super) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+    /// Builds a failure, for example for a test of your own error handling.
+    pub fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
         Self { kind, message: message.into() }
     }
 
@@ -82,38 +88,6 @@ impl Failure {
             Self { kind: ErrorKind::NoLeader, ..self }
         } else {
             describe(ErrorKind::Unreachable, &view.nodes[0], "cannot be reached, nor can any other node")
-        }
-    }
-
-    /// Returns the string that an error variant stores.
-    pub(super) fn labeled(&self) -> String {
-        format!("{}: {}", self.kind, self.message)
-    }
-}
-
-fn split_label(text: &str) -> Option<(ErrorKind, &str)> {
-    let (label, message) = text.split_once(": ")?;
-    ErrorKind::ALL.iter().find(|kind| kind.to_string() == label).map(|kind| (*kind, message))
-}
-
-/// Returns the kind in a variant's string. An error that the application built itself has none.
-pub(super) fn label(text: &str) -> Option<ErrorKind> {
-    split_label(text).map(|(kind, _)| kind)
-}
-
-pub(super) fn without_label(text: &str) -> &str {
-    split_label(text).map_or(text, |(_, message)| message)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn message_cannot_change_the_kind() {
-        for kind in ErrorKind::ALL {
-            let message = "access denied: timed out: x";
-            assert_eq!(split_label(&Failure::new(*kind, message).labeled()), Some((*kind, message)));
         }
     }
 }

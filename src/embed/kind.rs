@@ -76,25 +76,6 @@ pub enum ErrorKind {
 }
 
 impl ErrorKind {
-    pub(super) const ALL: &[Self] = &[
-        Self::TimedOut,
-        Self::NoLeader,
-        Self::NotLeader,
-        Self::Unreachable,
-        Self::NotReady,
-        Self::AccessDenied,
-        Self::NotMember,
-        Self::Removed,
-        Self::Halted,
-        Self::Stopped,
-        Self::InvalidInput,
-        Self::Storage,
-        Self::AddressUnavailable,
-        Self::Other,
-        Self::NoSpace,
-        Self::OtherCluster,
-    ];
-
     /// Returns the kind of a boxed or wrapped error, or `None` if neither the error nor any of its
     /// sources comes from this crate.
     pub fn of(error: &(dyn Error + 'static)) -> Option<Self> {
@@ -113,11 +94,6 @@ impl ErrorKind {
             .or_else(|| error.downcast_ref().map(KvError::kind))
             .or_else(|| error.downcast_ref().map(ParseError::kind))
             .or_else(|| Self::of(error.source()?))
-    }
-
-    /// Returns this kind as the source of an error that holds no other cause.
-    pub(super) fn as_source(self) -> Option<&'static (dyn Error + 'static)> {
-        Self::ALL.iter().find(|kind| **kind == self).map(|kind| kind as _)
     }
 
     pub(super) const fn from_code(code: RefusalCode) -> Self {

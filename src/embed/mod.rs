@@ -22,6 +22,7 @@ pub use admin::ClusterAdmin;
 pub use client::{Applied, Client, ClientBuilder};
 pub use cluster::{Cluster, ClusterBuilder};
 pub use error::{ConnectError, NodeError, OperationError, ReadError, SubmitError};
+pub use failure::Failure;
 pub use handle::{ServerHandle, ServerStatus};
 pub use kind::ErrorKind;
 pub use notification::{Notification, NotificationKind, Notifications};

@@ -114,7 +114,7 @@ impl Server {
         };
         match self.host.run(stop, std::future::pending()).await {
             Ended::Stopped => Ok(()),
-            Ended::Halted { message, reason } => Err(NodeError::Halted(Failure::halted(reason, &message).labeled())),
+            Ended::Halted { message, reason } => Err(NodeError::Halted(Failure::halted(reason, &message))),
         }
     }
 }

@@ -118,6 +118,7 @@ impl fmt::Debug for dyn CommandSet {
 
 /// A structured reply that is independent of the state machine.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum ReplyValue {
     /// The command was applied and returned no value.
     Done,

@@ -15,6 +15,7 @@ mod command_set;
 mod digest;
 pub mod kv;
 mod replicated;
+#[doc(hidden)]
 pub mod sessions;
 #[cfg(test)]
 mod tests;
@@ -27,6 +28,7 @@ pub use bytes::Bytes;
 
 pub use command_set::{CommandSet, PlainText, ReplyValue};
 pub use digest::StateDigest;
+#[doc(hidden)]
 pub use replicated::{InSession, ReplicatedState};
 pub(crate) use translation::RemoteCommandSet;
 #[doc(hidden)]
@@ -137,6 +139,7 @@ pub fn default_commands() -> &'static dyn CommandSet {
 }
 
 /// Returns `true` if `commands` is the command set of [`DefaultMachine`].
+#[doc(hidden)]
 #[must_use]
 pub fn is_default(commands: &dyn CommandSet) -> bool {
     commands.name() == default_commands().name()
@@ -144,6 +147,7 @@ pub fn is_default(commands: &dyn CommandSet) -> bool {
 
 /// Looks up a command set by its [`CommandSet::name`]. For an unknown name, returns a placeholder
 /// that relies on a node to parse and format commands.
+#[doc(hidden)]
 #[must_use]
 pub fn by_name(name: &str) -> &'static dyn CommandSet {
     let known: [&'static dyn CommandSet; 2] = [default_commands(), &PlainText];

@@ -48,8 +48,8 @@ use crate::model::request::Nudge;
 pub use crate::model::{ClientOutcome, FailureReason};
 use crate::raft::{
     Batch, Cause, ChangeMembers, ChunkRequest, Digest, Effects, Entry, EntryKind, Envelope, Event, EventKind, Index,
-    Input, LogPosition, MemberChange, Message, NodeId, Outcome, Persist, Proposal, Raft, SESSIONS_SINCE, Send,
-    SnapshotMeta, SnapshotRequest, Status, SyncPoint, TICK_US, Ticket, TransferError,
+    Input, LogPosition, MemberChange, Message, NodeId, Outcome, OutgoingMessage, Persist, Proposal, Raft,
+    SESSIONS_SINCE, SnapshotMeta, SnapshotRequest, Status, SyncPoint, TICK_US, Ticket, TransferError,
 };
 use crate::storage::Snapshots;
 use crate::util::mutants::mutant;
@@ -573,7 +573,7 @@ impl Node {
         }
         // Emit the messages before the disk write. A leader can then replicate entries in parallel
         // with writing them to its own disk (thesis §10.2.1).
-        for Send { after, envelope, cause } in sends {
+        for OutgoingMessage { after, envelope, cause } in sends {
             match after {
                 Some(number) if number > self.last_durable_write => self.outbox.push_back((number, envelope, cause)),
                 Some(_) | None => self.send(now_us, envelope, cause, emit),

@@ -55,6 +55,7 @@ struct Content {
 
 /// A single membership change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum MemberChange {
     /// Adds a new member, which receives the log and does not vote.
     Add {
@@ -93,6 +94,7 @@ impl fmt::Display for MemberChange {
 
 /// The reason a membership change was rejected. Nothing was written to the log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
 pub enum ChangeRefusal {
     /// There is nothing to change.
     #[error("that changes nothing")]

@@ -10,6 +10,7 @@ use super::types::{Digest, Index, LogPosition, Term};
 
 /// The kind of a log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum EntryKind {
     /// An empty entry that each new leader appends (§8). The state machine does not see it.
     NoOp,

@@ -13,6 +13,7 @@ use super::types::{Epoch, Index, LogPosition, NodeId, Term, Ticket};
 
 /// The input that caused an event or a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Cause {
     /// The node started.
     Boot,
@@ -64,6 +65,7 @@ pub struct Event {
 
 /// Why a leader or candidate became a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum StepDownReason {
     /// Another node is in a higher term (§5.1).
     HigherTerm,
@@ -81,6 +83,7 @@ pub enum StepDownReason {
 
 /// Why a vote or pre-vote was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum VoteRefusal {
     /// The candidate is in a lower term.
     OldTerm,
@@ -99,6 +102,7 @@ pub enum VoteRefusal {
 
 /// Why a message had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum IgnoreReason {
     /// The sender is in a lower term.
     OldTerm,
@@ -122,6 +126,7 @@ pub enum IgnoreReason {
 
 /// How a leader sends its log to a follower.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum ProgressMode {
     /// The leader searches for the last matching entry, one message at a time.
     Probe,
@@ -133,6 +138,7 @@ pub enum ProgressMode {
 
 /// The kinds of event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum EventKind {
     /// The node started.
     Started {

@@ -24,6 +24,7 @@ const DOUBLINGS_MAX: u32 = 5;
 /// Settings of a node. The defaults are for ticks of 10 ms: heartbeats every 50 ms, election
 /// timeouts of 150 to 300 ms.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Options {
     /// Id of this node.
     pub id: NodeId,
@@ -245,6 +246,7 @@ pub struct ChangeMembers {
 
 /// An input to the core.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Input {
     /// Checks the timers. Send this approximately once per tick.
     Tick,
@@ -296,7 +298,8 @@ pub enum Input {
 
 /// An outgoing message and the write that must be durable before it is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Send {
+#[non_exhaustive]
+pub struct OutgoingMessage {
     /// The number of the disk write to wait for, or `None` to send immediately.
     pub after: Option<u64>,
     /// The message.
@@ -356,6 +359,7 @@ pub const COMMAND_BYTES_MAX: usize = 4 << 20;
 
 /// The outcome of a client request.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Outcome {
     /// The command or configuration was appended to the leader's log. The request succeeds once an
     /// entry with this index and term is applied.
@@ -395,9 +399,10 @@ pub enum Outcome {
 
 /// The actions that the caller must perform after one or more steps.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
+#[non_exhaustive]
 pub struct Effects {
     /// Messages to send, in order.
-    pub sends: Vec<Send>,
+    pub sends: Vec<OutgoingMessage>,
     /// The disk write to perform, if any.
     pub persist: Option<Persist>,
     /// Committed entries to apply to the state machine, in order.
@@ -428,6 +433,7 @@ pub struct SnapshotRequest {
 
 /// A chunk of a snapshot to read.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ChunkRequest {
     /// Metadata of the snapshot.
     pub meta: SnapshotMeta,

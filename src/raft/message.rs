@@ -39,6 +39,7 @@ pub struct Envelope {
 
 /// An RPC of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum Message {
     /// Asks whether the receiver would vote for the sender. Does not change the receiver's state
     /// (thesis 9.6).
@@ -157,6 +158,7 @@ pub struct AppendEntriesReply {
 
 /// What a follower did with an AppendEntries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum AppendOutcome {
     /// The follower's log matches the leader's and is durable up to `match_index`.
     Accepted {
@@ -241,6 +243,7 @@ pub struct InstallSnapshotReply {
 
 /// A follower's progress with a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum SnapshotOutcome {
     /// The follower needs more chunks.
     Continue {
@@ -261,6 +264,7 @@ pub enum SnapshotOutcome {
 /// The kinds of message, for counters and filters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "each is the message of the same name; a heartbeat is an AppendEntries without entries")]
+#[non_exhaustive]
 pub enum MessageKind {
     PreVote,
     PreVoteReply,

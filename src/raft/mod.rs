@@ -142,6 +142,7 @@ mod receive;
 #[doc(hidden)]
 pub mod remembered;
 mod replication;
+#[doc(hidden)]
 pub mod rng;
 mod snapshot;
 mod space;
@@ -160,8 +161,8 @@ pub use entry::{Entry, EntryKind};
 pub use event::{Cause, Event, EventKind};
 pub(crate) use interface::FixedLimits;
 pub use interface::{
-    Base, COMMAND_BYTES_MAX, ChangeMembers, ChunkRequest, Effects, Input, Options, Outcome, Persist, PersistSnapshot,
-    Proposal, Recovered, Send, Send as OutgoingMessage, SnapshotPiece, SnapshotRequest,
+    Base, COMMAND_BYTES_MAX, ChangeMembers, ChunkRequest, Effects, Input, Options, Outcome, OutgoingMessage, Persist,
+    PersistSnapshot, Proposal, Recovered, SnapshotPiece, SnapshotRequest,
 };
 pub(crate) use memory::MemoryStatus;
 #[cfg(test)]
@@ -456,7 +457,7 @@ impl Raft {
     }
 
     /// Returns the effects accumulated since the last call. Some messages must be held back until a
-    /// disk write is durable (see `Send::after`).
+    /// disk write is durable (see `OutgoingMessage::after`).
     pub fn take_effects(&mut self) -> Effects {
         if self.halted.is_none() {
             self.flush_leader();
@@ -544,7 +545,7 @@ impl Raft {
         self.last_message_number += 1;
         let envelope =
             Envelope { from: self.options.id, to, epoch: self.epoch, number: self.last_message_number, term, message };
-        self.effects.sends.push(Send { after, envelope, cause: self.cause });
+        self.effects.sends.push(OutgoingMessage { after, envelope, cause: self.cause });
     }
 
     /// Sends a message in the current term. The message waits for the term and vote to be durable,

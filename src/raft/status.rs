@@ -47,6 +47,7 @@ pub struct TermRun {
 
 /// A follower's replication progress, as tracked by the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct PeerStatus {
     /// The follower's ID.
     pub id: NodeId,
@@ -71,6 +72,7 @@ pub struct PeerStatus {
 
 /// State of a node's core at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub struct Status {
     /// Id of the node.
     pub id: NodeId,

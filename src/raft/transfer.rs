@@ -28,6 +28,7 @@ const DEADLINE_WRITES: Ticks = 4;
 
 /// An error from a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
 pub enum TransferError {
     /// This node is not the leader.
     #[error("this node is not the leader")]

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use super::files::{Files as _, IoContext, OsFiles};
 use super::fjall::{FjallOptions, FjallStorage};
-use super::node_dir::{holds_nothing, remove_if_exists};
+use super::node_dir::{is_empty_data_dir, remove_if_exists};
 use super::{Identity, Storage, StorageError, fence};
 use crate::raft::{Entry, Epoch, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
 use crate::util::durable;
@@ -54,7 +54,8 @@ pub(crate) fn is_unused(path: &Path) -> bool {
         let is_part = was_moving && name != "fence" && PARTS.iter().any(|part| name == *part);
         is_part || name == STAGING_DIR || name == COPY_DIR || name == "lock" || durable::is_system_entry(&name)
     };
-    holds_nothing(path) || fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_leftover)))
+    is_empty_data_dir(path)
+        || fs::read_dir(path).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok_and(is_leftover)))
 }
 
 /// Returns whether the node at `path` was created from `origin` and has never been started.

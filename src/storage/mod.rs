@@ -18,6 +18,7 @@ pub mod backup;
 mod checksum;
 mod commit_bound;
 pub mod contract;
+#[doc(hidden)]
 pub mod damage;
 #[doc(hidden)]
 pub mod faults;
@@ -50,10 +51,10 @@ mod tests;
 mod verify;
 
 pub use checksum::{Checksum, checksum};
+pub use node_dir::is_empty_data_dir;
 pub(crate) use node_dir::{
     Lock as DirectoryLock, NO_INODES, holds_a_store, lacks_inodes, lock_directory, lock_for_reading,
 };
-pub use node_dir::{holds_nothing, holds_nothing as is_empty_data_dir};
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -240,6 +241,7 @@ impl StorageError {
 
 /// An error from opening, reading or writing a store. It causes the node to stop.
 #[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
 pub enum StorageError {
     /// A file operation failed.
     #[error("{doing} {path}: {source}")]

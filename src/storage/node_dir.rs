@@ -272,7 +272,7 @@ pub(crate) const fn lacks_inodes(space: &StatVfs) -> bool {
 /// Returns `true` if a directory is missing, empty, or contains only files from an interrupted
 /// first start.
 #[must_use]
-pub fn holds_nothing(path: &Path) -> bool {
+pub fn is_empty_data_dir(path: &Path) -> bool {
     let Ok(entries) = fs::read_dir(path) else { return !path.exists() };
     entries
         .flatten()

@@ -16,7 +16,7 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ("transport", "raft model"),
     ("check", "raft machine model"),
     ("node", "raft machine storage model transport check"),
-    ("cores", "raft check"),
+    ("harness", "raft check"),
     ("server", "raft machine storage transport node model"),
     ("sim", "raft machine storage model transport check node"),
     ("insight", "raft model"),
@@ -29,7 +29,7 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ("tui", "raft model insight recording session drill"),
     (
         "cli",
-        "raft machine storage transport check node cores model server sim insight recording logs session engine drill tui",
+        "raft machine storage transport check node harness model server sim insight recording logs session engine drill tui",
     ),
 ];
 
@@ -49,7 +49,7 @@ const PURE: &[&str] = &[
     "machine/",
     "check/",
     "sim/",
-    "cores/",
+    "harness/",
     "util/codec.rs",
     "util/text.rs",
     "util/units.rs",

@@ -102,7 +102,7 @@ impl Call {
     pub(crate) fn from_query(query: &KvQuery) -> Option<(Bytes, Self)> {
         match query {
             KvQuery::Get { key } => Some((key.clone(), Self::Get)),
-            KvQuery::List { .. } => None,
+            KvQuery::List { .. } | KvQuery::Page(_) => None,
         }
     }
 

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::cluster::ClusterModel;
 use crate::check::{CheckResult, Property, Violation, rules, violation};
-use crate::machine::kv::{KvCommand, KvQuery, KvReply};
+use crate::machine::kv::{KvCommand, KvPage, KvQuery, KvReply};
 use crate::raft::{Index, LogPosition, NodeId};
 
 /// Tracks the log indexes and results of all client operations, which are identified by number.
@@ -285,8 +285,9 @@ impl KvModel {
     fn query(&self, index: u64, query: &KvQuery) -> KvReply {
         match query {
             KvQuery::Get { key } => KvReply::Value(self.value_at(key, index).cloned()),
-            KvQuery::List { prefix, limit } => {
-                let from = self.keys.range(prefix.clone()..).take_while(|(key, _)| key.starts_with(prefix));
+            KvQuery::List { prefix, limit } | KvQuery::Page(KvPage { prefix, limit, .. }) => {
+                let start = query.page().map(|page| page.start()).unwrap_or_default();
+                let from = self.keys.range(start..).take_while(|(key, _)| key.starts_with(prefix));
                 let mut found: Vec<_> = from
                     .filter_map(|(key, _)| Some((key.clone(), self.value_at(key, index)?.clone())))
                     .take(*limit as usize + 1)

@@ -8,7 +8,7 @@ use std::io::{self, BufRead, Write};
 use anyhow::Context as _;
 
 use crate::cli::Exit;
-use crate::cores::json::Interpreter;
+use crate::harness::json::Interpreter;
 use crate::util::input::{self, COMMAND_LINE};
 
 /// Runs commands until the input ends or the output is closed.

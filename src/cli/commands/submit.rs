@@ -12,7 +12,7 @@ use super::{Endpoints, Output, OutputArguments};
 use crate::check::history::text;
 use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::{Exit, notes};
-use crate::machine::kv::{KEY_MAX, LIST_MAX, Query, VALUE_MAX, print_word};
+use crate::machine::kv::{KEY_MAX, KvQuery, LIST_MAX, VALUE_MAX, print_word};
 use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Answer, Operation, ReadLevel, RefusalCode, values};
@@ -169,8 +169,8 @@ async fn print_all(
 ) -> anyhow::Result<Exit> {
     let usage = || UsageError("--all lists the keys of the key-value store: write `read LIST [PREFIX] --all`".into());
     let Operation::Read { query, via, level } = first else { return Err(usage().into()) };
-    let mut page = match Query::decode(&query) {
-        Ok(Query::Page(page)) if machine::is_default(session.commands) => page,
+    let mut page = match KvQuery::decode(&query).map(|query| query.page()) {
+        Ok(Some(page)) if machine::is_default(session.commands) => page,
         _ => return Err(usage().into()),
     };
     page.limit = LIST_MAX;

@@ -15,6 +15,7 @@ use crate::cli::commands::load::tally::Tally;
 use crate::cli::commands::outcome::OperationOutcome;
 use crate::cli::commands::watch::{self, WatchArguments};
 use crate::cli::commands::{Headless, ShutdownSignal};
+use crate::cli::commands::{Output, OutputArguments};
 use crate::cli::lines::LineFormat;
 use crate::cli::plain::{PlainMode, run_plain};
 use crate::cli::thresholds::Thresholds;
@@ -179,7 +180,7 @@ async fn watch_json_matches_golden_file() {
         lines(6).await;
         call.send_replace(true);
     };
-    let arguments = WatchArguments { jsonl: true, ..WatchArguments::default() };
+    let arguments = WatchArguments { output: OutputArguments { output: Output::Jsonl }, ..WatchArguments::default() };
     let (exit, ()) = tokio::join!(watch::run(session, &arguments, &mut out, &end), task);
     assert_eq!(exit.expect("writing should succeed"), Exit::Success);
     compare("watch.jsonl", &written.text());

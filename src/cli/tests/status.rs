@@ -291,7 +291,7 @@ async fn watch_prints_leader_change_and_stops_on_shutdown() {
     let old = view.borrow().leader().map(|leader| leader.id).expect("there should be a leader");
     let mut out = SharedOutput::default();
     let written = out.clone();
-    let arguments = WatchArguments { jsonl: true, ..WatchArguments::default() };
+    let arguments = WatchArguments { output: OutputArguments { output: Output::Jsonl }, ..WatchArguments::default() };
     let driven = async {
         let reports = |what: &str| written.text().contains(what);
         let timeout = Duration::from_secs(30);

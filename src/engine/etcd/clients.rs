@@ -14,7 +14,7 @@ use super::messages::{
 };
 use crate::engine::polled::limits;
 use crate::engine::polled::operable::EngineApi;
-use crate::machine::kv::{KvCommand, KvReply, Query};
+use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::model::ReadLevel;
 use crate::model::exchange::RequestError;
 use crate::model::request::ControlRequest;
@@ -96,26 +96,24 @@ impl Api {
         }
     }
 
-    async fn query(self, query: Query, level: ReadLevel) -> Result<ClientOutcome, RequestError> {
-        let range = KeyRange { serializable: level == ReadLevel::Local, ..KeyRange::default() };
-        let range = match &query {
-            Query::Get(key) => KeyRange { key: self.key(key), ..range },
-            Query::Page(page) => {
-                // etcd rejects an empty key, so start at `\0` or later. It treats a limit of 0 as
-                // unlimited, so use at least 1.
-                KeyRange {
-                    range_end: prefix_end(&self.key(&page.prefix)),
-                    key: self.key(&page.start()).max(Bytes::from_static(&[0])),
-                    limit: page.limit.max(1),
-                    ..range
-                }
-            }
-        };
+    async fn query(self, query: KvQuery, level: ReadLevel) -> Result<ClientOutcome, RequestError> {
+        let mut range = KeyRange { serializable: level == ReadLevel::Local, ..KeyRange::default() };
+        if let KvQuery::Get { key } = &query {
+            range.key = self.key(key);
+        }
+        let page = query.page();
+        if let Some(page) = &page {
+            // etcd rejects an empty key, so start at `\0` or later. It treats a limit of 0 as
+            // unlimited, so use at least 1.
+            range.key = self.key(&page.start()).max(Bytes::from_static(&[0]));
+            range.range_end = prefix_end(&self.key(&page.prefix));
+            range.limit = page.limit.max(1);
+        }
         let RangeResponse { mut kvs, more } = self.range(range).await?;
         let prefix = self.key(&[]).len();
-        let reply = match query {
-            Query::Get(_) => KvReply::Value(kvs.pop().map(|pair| pair.value)),
-            Query::Page(_) => KvReply::Entries(
+        let reply = match page {
+            None => KvReply::Value(kvs.pop().map(|pair| pair.value)),
+            Some(_) => KvReply::Entries(
                 kvs.into_iter().map(|it| (it.key.slice(prefix.min(it.key.len())..), it.value)).collect(),
                 more,
             ),
@@ -133,7 +131,7 @@ impl Api {
     }
 
     fn read(&self, query: &[u8], level: ReadLevel) -> Box<dyn ReplyFuture> {
-        let query = match Query::decode(query) {
+        let query = match KvQuery::decode(query) {
             Ok(query) => query,
             Err(error) => return unsupported(&error.to_string()),
         };

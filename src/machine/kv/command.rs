@@ -21,7 +21,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::lexer::{ParseError, Word, print_word, split_words};
-use super::listing::{KvPage, Query, explain_refusal};
+use super::listing::{KvPage, LATER_PAGE_FORMAT};
 use super::{KEY_MAX, VALUE_MAX};
 use crate::machine::command_set::redacted;
 use crate::util::codec;
@@ -48,6 +48,7 @@ pub(crate) const PREVIEW_ENTRIES: usize = 8;
 
 /// A command that modifies the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum KvCommand {
     /// Sets the value of a key.
     Set {
@@ -81,6 +82,7 @@ pub enum KvCommand {
 
 /// A read-only query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum KvQuery {
     /// Returns the value of a key.
     Get {
@@ -94,10 +96,14 @@ pub enum KvQuery {
         /// Maximum number of entries, from 1 to [`LIST_MAX`].
         limit: u64,
     },
+    /// Like `List`, but may start after a key.
+    #[serde(skip)]
+    Page(KvPage),
 }
 
 /// A reply to a command or query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
 pub enum KvReply {
     /// The reply to `SET`.
     Stored,
@@ -122,6 +128,7 @@ pub enum KvReply {
 
 /// A decoding or validation error. Clients receive its message in [`KvReply::Error`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
 pub enum KvError {
     /// The input is empty.
     #[error("empty request")]
@@ -157,7 +164,7 @@ fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, KvError> {
     }
 }
 
-pub(super) fn check_sizes(key: &[u8], values: &[&[u8]]) -> Result<(), KvError> {
+fn check_sizes(key: &[u8], values: &[&[u8]]) -> Result<(), KvError> {
     if key.len() > KEY_MAX {
         return Err(KvError::LongKey(key.len()));
     }
@@ -236,19 +243,28 @@ impl KvQuery {
     /// Encodes the query.
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        encode(self)
+        if let Self::Page(page) = self { page.encode() } else { encode(self) }
     }
 
     /// Decodes a query and checks its limits.
     pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
-        let query: Self = decode(bytes)?;
+        let query = if let [LATER_PAGE_FORMAT, body @ ..] = bytes {
+            let (prefix, limit, after) = codec::decode(body).map_err(|_| KvError::Malformed)?;
+            Self::Page(KvPage { prefix, limit, after: Some(after) })
+        } else {
+            decode(bytes)?
+        };
         query.check_limits()?;
         Ok(query)
     }
 
-    pub(super) fn check_limits(&self) -> Result<(), KvError> {
+    fn check_limits(&self) -> Result<(), KvError> {
         match self {
             Self::Get { key } => check_sizes(key, &[])?,
+            Self::Page(page) => {
+                check_sizes(page.after.as_deref().unwrap_or_default(), &[])?;
+                page.to_list().check_limits()?;
+            }
             Self::List { prefix, limit } => {
                 check_sizes(prefix, &[])?;
                 if !(1..=LIST_MAX).contains(limit) {
@@ -259,8 +275,12 @@ impl KvQuery {
         Ok(())
     }
 
-    pub(super) fn print(&self, cells: usize) -> String {
+    fn print(&self, cells: usize) -> String {
         match self {
+            Self::Page(KvPage { prefix, limit, after: Some(after) }) => {
+                format!("LIST {} {limit} AFTER {}", print_word(prefix, cells), print_word(after, cells))
+            }
+            Self::Page(page) => page.to_list().print(cells),
             Self::Get { key } => format!("GET {}", print_word(key, cells)),
             Self::List { prefix, limit } => match (prefix.is_empty(), *limit == LIST_DEFAULT) {
                 (true, true) => "LIST".to_owned(),
@@ -310,7 +330,7 @@ impl KvReply {
                 }
                 lines.join(separator)
             }
-            Self::Error(problem) => format!("error: {}", sanitize_str(&explain_refusal(problem))),
+            Self::Error(problem) => format!("error: {}", sanitize_str(problem)),
         }
     }
 }
@@ -348,7 +368,7 @@ pub fn describe_command(bytes: &[u8]) -> String {
 /// Formats a query as one terminal-safe line, truncating a long key with `…(+n)`.
 #[must_use]
 pub fn describe_query(bytes: &[u8]) -> String {
-    let query = Query::decode(bytes).map(|query| query.print(PREVIEW_CELLS));
+    let query = KvQuery::decode(bytes).map(|query| query.print(PREVIEW_CELLS));
     query.unwrap_or_else(|error| describe_undecodable("query", bytes, &error))
 }
 
@@ -595,26 +615,12 @@ impl FromStr for KvQuery {
     type Err = ParseError;
 
     fn from_str(line: &str) -> Result<Self, ParseError> {
-        match line.parse()? {
-            Query::Get(key) => Ok(Self::Get { key }),
-            Query::Page(KvPage { prefix, limit, after: None }) => Ok(Self::List { prefix, limit }),
-            Query::Page(_) => {
-                Err(ParseError { word: 1, message: "a KvQuery cannot hold AFTER: use KvPage".to_owned() })
-            }
-        }
-    }
-}
-
-impl FromStr for Query {
-    type Err = ParseError;
-
-    fn from_str(line: &str) -> Result<Self, ParseError> {
         let words = split_words(line)?;
         let mut args = parse_keyword(&words, ("query", &QUERIES), ("command", &COMMANDS))?;
         if args.keyword == "GET" {
             let key = args.key("a key")?;
             args.end()?;
-            return Ok(Self::Get(key));
+            return Ok(Self::Get { key });
         }
         let prefix = if args.rest.len() == 0 { Bytes::new() } else { args.key("a prefix")? };
         let mut limit = LIST_DEFAULT;
@@ -626,12 +632,13 @@ impl FromStr for Query {
                 return Err(args.error_at(word, format_args!("is {}", KvError::Limit(limit))));
             }
         }
-        let mut after = None;
-        if args.is_next("AFTER") {
+        let query = if args.is_next("AFTER") {
             args.optional("AFTER");
-            after = Some(args.key("a key")?);
-        }
+            Self::Page(KvPage { prefix, limit, after: Some(args.key("a key")?) })
+        } else {
+            Self::List { prefix, limit }
+        };
         args.end()?;
-        Ok(Self::Page(KvPage { prefix, limit, after }))
+        Ok(query)
     }
 }

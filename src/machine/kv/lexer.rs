@@ -18,6 +18,7 @@ const SHOWN_CELLS: usize = 32;
 /// An error from parsing a command or query. The message is safe to print to a terminal.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
+#[non_exhaustive]
 pub struct ParseError {
     /// Number of the word that is wrong or missing, counted from 1.
     pub word: usize,

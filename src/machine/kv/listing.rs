@@ -1,16 +1,14 @@
 //! Lists the keys of the store in pages.
 //!
-//! The first page is a plain `LIST`, which every release serves. A later page has a format version
-//! of its own, so that an older store refuses it instead of repeating the first page.
+//! The first page is a plain `LIST`. A later page has a format version of its own.
 
 use bytes::Bytes;
 
-use super::command::{KvError, KvQuery, LIST_MAX, check_sizes};
-use super::print_word;
+use super::command::{KvQuery, LIST_MAX};
 use crate::util::codec;
 
 /// The first byte of a query for a later page.
-const LATER_PAGE_FORMAT: u8 = 2;
+pub(super) const LATER_PAGE_FORMAT: u8 = 2;
 
 /// A query for one page of the entries whose keys start with a prefix.
 ///
@@ -41,7 +39,8 @@ impl KvPage {
         codec::encode(&(LATER_PAGE_FORMAT, &self.prefix, self.limit, after)).map(Bytes::from).unwrap_or_default()
     }
 
-    fn to_list(&self) -> KvQuery {
+    /// Returns the query for the first page of the same listing.
+    pub(super) fn to_list(&self) -> KvQuery {
         KvQuery::List { prefix: self.prefix.clone(), limit: self.limit }
     }
 
@@ -53,58 +52,13 @@ impl KvPage {
     }
 }
 
-/// Any query that the store answers. [`KvQuery`] cannot grow, because programs match it exhaustively.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Query {
-    Get(Bytes),
-    Page(KvPage),
-}
-
-impl From<KvQuery> for Query {
-    fn from(query: KvQuery) -> Self {
-        match query {
-            KvQuery::Get { key } => Self::Get(key),
-            KvQuery::List { prefix, limit } => Self::Page(KvPage { prefix, limit, after: None }),
-        }
-    }
-}
-
-impl Query {
-    pub(super) fn encode(self) -> Bytes {
+impl KvQuery {
+    /// Returns the page that the query asks for, if it is a listing.
+    pub(crate) fn page(&self) -> Option<KvPage> {
         match self {
-            Self::Get(key) => KvQuery::Get { key }.encode(),
-            Self::Page(page) => page.encode(),
+            Self::Get { .. } => None,
+            Self::List { prefix, limit } => Some(KvPage { prefix: prefix.clone(), limit: *limit, after: None }),
+            Self::Page(page) => Some(page.clone()),
         }
-    }
-
-    /// Decodes a query and checks its limits.
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, KvError> {
-        let Some((&LATER_PAGE_FORMAT, body)) = bytes.split_first() else {
-            return KvQuery::decode(bytes).map(Self::from);
-        };
-        let (prefix, limit, after): (Bytes, u64, Bytes) = codec::decode(body).map_err(|_| KvError::Malformed)?;
-        check_sizes(&after, &[])?;
-        let page = KvPage { prefix, limit, after: Some(after) };
-        page.to_list().check_limits()?;
-        Ok(Self::Page(page))
-    }
-
-    pub(super) fn print(self, cells: usize) -> String {
-        match self {
-            Self::Get(key) => KvQuery::Get { key }.print(cells),
-            Self::Page(KvPage { prefix, limit, after: Some(after) }) => {
-                format!("LIST {} {limit} AFTER {}", print_word(&prefix, cells), print_word(&after, cells))
-            }
-            Self::Page(page) => page.to_list().print(cells),
-        }
-    }
-}
-
-/// Adds the remedy to the error with which an older store refuses a later page.
-pub(super) fn explain_refusal(reason: &str) -> String {
-    if reason == KvError::Version(LATER_PAGE_FORMAT).to_string() {
-        format!("{reason}: listing after a key needs raft-tui 0.5.0 or later, so upgrade the node")
-    } else {
-        reason.to_owned()
     }
 }

@@ -21,7 +21,6 @@ pub use command::{
 };
 pub use lexer::{ParseError, print_word};
 pub use listing::KvPage;
-pub(crate) use listing::Query;
 pub use store::KvStore;
 
 use super::{CommandSet, ReplyValue};
@@ -45,7 +44,7 @@ pub fn parse_command(line: &str) -> Result<Bytes, ParseError> {
 
 /// Parses a query such as `GET k` into the bytes that are sent with a read.
 pub fn parse_query(line: &str) -> Result<Bytes, ParseError> {
-    Ok(line.parse::<Query>()?.encode())
+    Ok(line.parse::<KvQuery>()?.encode())
 }
 
 /// The command set of the key-value store.
@@ -114,7 +113,7 @@ impl CommandSet for KvCommands {
             Ok(KvReply::Number(number)) => ReplyValue::Number(number),
             Ok(KvReply::Value(value)) => value.map_or(ReplyValue::Missing, ReplyValue::Bytes),
             Ok(KvReply::Entries(entries, more)) => ReplyValue::Entries { entries, more },
-            Ok(KvReply::Error(reason)) => ReplyValue::Refused(listing::explain_refusal(&reason)),
+            Ok(KvReply::Error(reason)) => ReplyValue::Refused(reason),
             Err(_) => ReplyValue::Bytes(Bytes::copy_from_slice(reply)),
         }
     }

@@ -12,7 +12,7 @@ use std::io::{self, BufReader, Read, Write};
 use bytes::Bytes;
 
 use super::command::{FORMAT_VERSION, KvCommand, KvQuery, KvReply, LIST_BYTES_MAX};
-use super::listing::{KvPage, Query};
+use super::listing::KvPage;
 use super::pages::{Pages, PagesBuilder};
 use super::{KEY_MAX, KvCommands, LOAD_PREFIX, VALUE_MAX, print_word};
 use crate::machine::{ApplyContext, CommandSet, Frozen, StateDigest, StateMachine};
@@ -97,13 +97,12 @@ impl KvStore {
     /// Evaluates a query.
     #[must_use]
     pub fn ask(&self, query: &KvQuery) -> KvReply {
-        self.answer(&query.clone().into())
-    }
-
-    fn answer(&self, query: &Query) -> KvReply {
         match query {
-            Query::Get(key) => KvReply::Value(self.get(key).map(Bytes::copy_from_slice)),
-            Query::Page(page) => self.list(page),
+            KvQuery::Get { key } => KvReply::Value(self.get(key).map(Bytes::copy_from_slice)),
+            KvQuery::List { prefix, limit } => {
+                self.list(&KvPage { prefix: prefix.clone(), limit: *limit, after: None })
+            }
+            KvQuery::Page(page) => self.list(page),
         }
     }
 
@@ -153,8 +152,8 @@ impl StateMachine for KvStore {
     }
 
     fn query(&self, query: &[u8]) -> Bytes {
-        match Query::decode(query) {
-            Ok(query) => self.answer(&query),
+        match KvQuery::decode(query) {
+            Ok(query) => self.ask(&query),
             Err(error) => KvReply::Error(error.to_string()),
         }
         .encode()

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 
 use crate::machine::kv::{
-    KEY_MAX, KvCommand, KvCommands, KvPage, KvQuery, KvReply, KvStore, VALUE_MAX, describe_query, parse_command,
+    KEY_MAX, KvCommand,  KvPage, KvQuery, KvReply, KvStore, VALUE_MAX, describe_query, parse_command,
     parse_query,
 };
-use crate::machine::{ApplyContext, CommandSet as _, StateMachine as _};
+use crate::machine::{ApplyContext,  StateMachine as _};
 
 fn list(store: &KvStore, mut page: KvPage) -> Vec<Bytes> {
     let mut keys = Vec::new();
@@ -71,10 +71,11 @@ fn after_is_a_keyword_only_behind_a_prefix() {
 }
 
 #[test]
-fn an_older_store_serves_the_first_page_and_refuses_the_second() {
-    assert!(KvQuery::decode(&KvPage::first("a").encode()).is_ok());
-    let refusal = KvQuery::decode(&parse_query("LIST a AFTER b").unwrap()).unwrap_err();
-    assert!(KvCommands.print_reply(&KvReply::Error(refusal.to_string()).encode()).ends_with("upgrade the node"));
+fn first_page_is_a_plain_list_and_a_later_one_keeps_its_key() {
+    let first = KvPage::first("a");
+    assert_eq!(KvQuery::decode(&first.encode()), Ok(KvQuery::List { prefix: "a".into(), limit: first.limit }));
+    let later = KvQuery::Page(KvPage { after: Some("b".into()), ..first });
+    assert_eq!(KvQuery::decode(&later.encode()), Ok(later));
 }
 
 #[test]

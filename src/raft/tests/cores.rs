@@ -1,4 +1,4 @@
-//! A manually driven test cluster, built on `crate::cores`.
+//! A manually driven test cluster, built on `crate::harness`.
 //!
 //! [`SafetyChecker`] checks the cross-node safety properties after every step. All activity is
 //! recorded in a transcript, which [`Cores::take_transcript`] returns.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::ops::{Deref, DerefMut};
 
-use crate::cores::{self, Activity, Core, Observer, Stored};
+use crate::harness::{self, Activity, Core, Observer, Stored};
 use crate::raft::event::EventKind;
 use crate::raft::{
     Configuration, Envelope, HardState, Index, Input, MessageKind, NodeId, Options, Outcome, Persist, Term,
@@ -26,12 +26,12 @@ pub(crate) fn log_of(terms: &[u64]) -> Stored {
     Stored::from_terms(terms, &[])
 }
 
-/// A cluster with safety checks and a transcript. Dereferences to [`cores::Cores`].
+/// A cluster with safety checks and a transcript. Dereferences to [`harness::Cores`].
 #[derive(Clone)]
-pub(crate) struct Cores(cores::Cores<Recorder>);
+pub(crate) struct Cores(harness::Cores<Recorder>);
 
 impl Deref for Cores {
-    type Target = cores::Cores<Recorder>;
+    type Target = harness::Cores<Recorder>;
 
     fn deref(&self) -> &Self::Target {
         &self.0
@@ -61,7 +61,7 @@ impl Cores {
             change(&mut options);
             options
         });
-        let mut cores = Self(cores::Cores::observed(options, seed, Recorder::default()));
+        let mut cores = Self(harness::Cores::observed(options, seed, Recorder::default()));
         cores.take_transcript();
         cores
     }

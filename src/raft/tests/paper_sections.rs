@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::cores::Machine;
+use crate::harness::Machine;
 use crate::raft::event::EventKind;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{

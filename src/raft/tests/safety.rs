@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cores::{Core, Stored};
+use crate::harness::{Core, Stored};
 use crate::raft::event::EventKind;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{Configuration, Digest, Entry, Envelope, Index, LogPosition, Message, NodeId, Outcome, Term, Ticket};

@@ -40,7 +40,8 @@ pub(super) async fn resolve_cluster(
     config: &NodeConfig,
 ) -> Result<(u128, Configuration), HostError> {
     let (cluster, initial_members) = preflight::resolve_cluster(config)?;
-    if let Some(cluster) = cluster.filter(|_| config.bootstrap_once && crate::storage::holds_nothing(&config.data_dir))
+    if let Some(cluster) =
+        cluster.filter(|_| config.bootstrap_once && crate::storage::is_empty_data_dir(&config.data_dir))
     {
         check_first_start(net, tls, config, cluster).await?;
     }

@@ -15,7 +15,7 @@ use crate::server::NodeConfig;
 use crate::server::control::tokens::Tokens;
 use crate::storage::fence::{self, FenceRecord};
 use crate::storage::files::OsFiles;
-use crate::storage::{Identity, StorageError, holds_a_store, holds_nothing};
+use crate::storage::{Identity, StorageError, holds_a_store, is_empty_data_dir};
 use crate::transport::address::is_loopback;
 use crate::transport::cluster_id;
 use crate::util::durable;
@@ -166,7 +166,7 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
 pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Configuration), HostError> {
     let path = &config.data_dir;
     check_data_dir(path)?;
-    let is_empty = holds_nothing(path);
+    let is_empty = is_empty_data_dir(path);
     if !is_empty {
         permissions::check_writable(path)?;
     }
@@ -229,7 +229,7 @@ pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Conf
 /// cluster.
 fn check_not_nested(path: &Path) -> Result<(), HostError> {
     let parent = durable::parent(path);
-    if holds_nothing(path) && identity(parent).is_some() {
+    if is_empty_data_dir(path) && identity(parent).is_some() {
         let parent = parent.display();
         return Err(dir_error(path, format!("is empty, but {parent} holds a node's data: set --data-dir to {parent}")));
     }
@@ -277,7 +277,7 @@ pub(crate) fn check(config: &NodeConfig) -> Result<(), HostError> {
         Some(record) if record.node != config.id => {
             Err(dir_error(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, config.id)))
         }
-        None if path.is_dir() && !holds_nothing(path) && !holds_a_store(path) => {
+        None if path.is_dir() && !is_empty_data_dir(path) && !holds_a_store(path) => {
             // A directory that cannot be read only seems to hold other files.
             permissions::check_writable(path)?;
             Err(dir_error(path, "contains other files: choose an empty directory with --data-dir".into()))

@@ -525,7 +525,7 @@ impl<'a> Clients<'a> {
                     self.push_history(key, at_us, returned, KeyEffect::Get(value.clone()));
                 }
             }
-            Request::Query(KvQuery::List { .. }, _) | Request::Open => {}
+            Request::Query(KvQuery::List { .. } | KvQuery::Page(_), _) | Request::Open => {}
         }
     }
 

@@ -58,6 +58,7 @@ pub const DATABASE_BODY_BYTES_MAX: u64 = 128 << 10;
 
 /// Options for [`FjallStorage`].
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct FjallOptions {
     /// Minimum free disk space required for writes, in bytes. A server keeps its reserve on top of this.
     pub min_free_bytes: u64,

@@ -25,7 +25,7 @@ use crate::storage::commit_bound::CommitBound;
 use crate::storage::fence::{self, Fence, Stage};
 use crate::storage::files::{Files, IoContext};
 use crate::storage::mark::{Mark, MarkRecord};
-use crate::storage::node_dir::{Lock, NodeDir, holds_nothing, remove_if_exists};
+use crate::storage::node_dir::{Lock, NodeDir, is_empty_data_dir, remove_if_exists};
 use crate::storage::records::{
     Bounds, Owner, StoredSnapshot, Unreadable, decode_record, encode_record, merge_hard_states,
 };
@@ -406,7 +406,7 @@ impl Opening {
 fn reject_outdated(files: &dyn Files, node_dir: &NodeDir, former: Former) -> Result<(), StorageError> {
     let outdated = |why| Err(StorageError::Outdated { path: node_dir.path.clone(), why });
     let Some(found) = fence::peek(files, &node_dir.fence) else {
-        return if holds_nothing(&node_dir.path) {
+        return if is_empty_data_dir(&node_dir.path) {
             outdated("is empty, but previously held this node's data".to_owned())
         } else {
             Ok(())

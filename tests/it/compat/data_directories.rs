@@ -134,7 +134,8 @@ fn check_audit_log(path: &Path) {
         serde_json::from_str(line.expect("the audit log should not be empty")).expect("the JSON should parse")
     };
     let [old, new]: [serde_json::Map<_, _>; 2] = [text.lines().next(), text.lines().last()].map(parse);
-    assert!(old.keys().all(|field| new.contains_key(field)), "{old:?} {new:?}");
+    // Release 0.1.0 called `version` `format`.
+    assert!(old.keys().all(|field| field == "format" || new.contains_key(field)), "{old:?} {new:?}");
 }
 
 #[test]

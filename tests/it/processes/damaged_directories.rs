@@ -209,7 +209,7 @@ fn state_of(dir: &Path) -> ReplicatedState {
         match entry.kind {
             EntryKind::Command => drop(state.apply(&entry.command, context)),
             EntryKind::Session => drop(state.apply_in_session(&entry.command, context)),
-            EntryKind::NoOp | EntryKind::Configuration => {}
+            _ => {}
         }
     }
     state

@@ -15,8 +15,8 @@ use raft_tui::model::{
 use raft_tui::raft::event::{ProgressMode, StepDownReason};
 use raft_tui::raft::status::Status;
 use raft_tui::raft::{
-    Cause, Configuration, Digest, Epoch, Event, EventKind, HardState, Index, LogPosition, LogVersion, MemberChange,
-    MessageKind, NodeId, PeerStatus, Role, Term, TermRun, VERSION,
+    Cause, Configuration, Digest, Epoch, Event, EventKind, HardState, Index, LogPosition, MemberChange, MessageKind,
+    NodeId, Options, PeerStatus, Raft, Recovered, Role, Term, TermRun,
 };
 
 use super::board;
@@ -55,38 +55,30 @@ pub fn term_runs(runs: &[(u64, u64)]) -> Vec<TermRun> {
     runs.iter().map(|(first, term)| TermRun { first: Index(*first), term: Term(*term) }).collect()
 }
 
+fn status(number: u64) -> Status {
+    let mut status = Raft::new(Options::new(id(1), Configuration::first(3)), Recovered::default(), 0).status();
+    status.id = id(number);
+    status.epoch = Epoch(1);
+    status.hard_state = HardState { current_term: Term(7), voted_for: Some(id(3)) };
+    status.leader = Some(id(3));
+    status.first_index = Index(97);
+    status.last = LogPosition::new(131, 7);
+    status.durable = Index(131);
+    status.commit = Index(131);
+    status.applied = Index(131);
+    status.snapshot = Index(96);
+    status.log_bytes = 4_310;
+    status.election_elapsed = 5 + number * 3 % 11;
+    status.election_timeout = 16 + number * 5 % 13;
+    status.digest = Digest(0x8f3a_11c2 << 96);
+    status.terms = term_runs(&[(97, 5), (104, 6), (123, 7)]);
+    status
+}
+
 /// Returns the report of a follower of n3 in term 7, with a log up to index 131.
 pub fn report(number: u64) -> NativeReport {
     NativeReport {
-        status: Status {
-            id: id(number),
-            epoch: Epoch(1),
-            role: Role::Follower,
-            hard_state: HardState { current_term: Term(7), voted_for: Some(id(3)) },
-            configuration: Configuration::first(3),
-            leader: Some(id(3)),
-            votes: Vec::new(),
-            refusals: Vec::new(),
-            first_index: Index(97),
-            last: LogPosition::new(131, 7),
-            durable: Index(131),
-            commit: Index(131),
-            applied: Index(131),
-            snapshot: Index(96),
-            log_bytes: 4_310,
-            uncommitted_bytes: 0,
-            election_elapsed: 5 + number * 3 % 11,
-            election_timeout: 16 + number * 5 % 13,
-            heartbeat_in: 0,
-            digest: Digest(0x8f3a_11c2 << 96),
-            terms: term_runs(&[(97, 5), (104, 6), (123, 7)]),
-            quarantined: false,
-            receiving: None,
-            halted: None,
-            peers: Vec::new(),
-            pending_reads: 0,
-            log_version: LogVersion { version: VERSION, waits_for: None },
-        },
+        status: status(number),
         heartbeat_ticks: 5,
         election_timeout_ticks: 15,
         metrics: Metrics {
@@ -130,17 +122,22 @@ pub fn change(node: &mut NodeView, change: impl FnOnce(&mut NativeReport)) {
 }
 
 fn peer(number: u64, last: u64) -> PeerStatus {
-    PeerStatus {
-        id: id(number),
-        match_index: Index(last),
-        next_index: Index(last + 1),
-        mode: ProgressMode::Replicate,
-        in_flight_messages: 0,
-        in_flight_bytes: 0,
-        silent_ticks: 3,
-        snapshot: None,
-        counted: true,
-    }
+    let mut cores = raft_tui::harness::Cores::new(2);
+    cores.campaign(id(1));
+    cores.stabilize();
+    let mut peer = cores.status(id(1)).peers.remove(0);
+    peer.id = id(number);
+    peer.match_index = Index(last);
+    peer.next_index = Index(last + 1);
+    peer.silent_ticks = 3;
+    peer
+}
+
+fn silent_peer(number: u64, last: u64, ticks: u64) -> PeerStatus {
+    let mut peer = peer(number, last);
+    peer.mode = ProgressMode::Probe;
+    peer.silent_ticks = ticks;
+    peer
 }
 
 /// Returns the leader of term 7 in a cluster of the given size.
@@ -266,8 +263,10 @@ pub fn busy() -> ClusterView {
     });
     change(&mut view.nodes[2], |report| {
         report.status.durable = Index(130);
-        report.status.peers[1] = PeerStatus { in_flight_messages: 2, in_flight_bytes: 120, ..peer(2, 127) };
-        report.status.peers[3] = PeerStatus { mode: ProgressMode::Probe, silent_ticks: 240, ..peer(5, 117) };
+        report.status.peers[1] = peer(2, 127);
+        report.status.peers[1].in_flight_messages = 2;
+        report.status.peers[1].in_flight_bytes = 120;
+        report.status.peers[3] = silent_peer(5, 117, 240);
     });
     view.nodes[4].run_state = RunState::Crashed { at: view.real_now.saturating_sub(Duration::from_millis(12_400)) };
     change(&mut view.nodes[4], |report| {
@@ -392,7 +391,7 @@ pub fn partitioned() -> ClusterView {
     view.nodes[0] = leader(1, 5);
     change(&mut view.nodes[0], |report| {
         cut_off(&mut report.status);
-        let silent = |number| PeerStatus { silent_ticks: 29, mode: ProgressMode::Probe, ..peer(number, 122) };
+        let silent = |number| silent_peer(number, 122, 29);
         report.status.peers = vec![peer(2, 126), silent(3), silent(4), silent(5)];
     });
     change(&mut view.nodes[1], |report| {
@@ -402,8 +401,7 @@ pub fn partitioned() -> ClusterView {
     });
     change(&mut view.nodes[2], |report| {
         for (index, number) in [(0, 1), (1, 2)] {
-            report.status.peers[index] =
-                PeerStatus { mode: ProgressMode::Probe, silent_ticks: 310, ..peer(number, 122) };
+            report.status.peers[index] = silent_peer(number, 122, 310);
         }
     });
     view.faults = vec![ActiveFault {
@@ -454,8 +452,9 @@ pub fn broken_disks() -> ClusterView {
             vec![String::from("the store promised 131 and holds 119: quarantined until the leader refills it")];
     });
     change(&mut view.nodes[2], |report| {
-        let sending = PeerStatus { mode: ProgressMode::Snapshot, snapshot: Some((71_000, 100_000)), ..peer(1, 0) };
-        report.status.peers[0] = PeerStatus { match_index: Index(0), ..sending };
+        report.status.peers[0] = peer(1, 0);
+        report.status.peers[0].mode = ProgressMode::Snapshot;
+        report.status.peers[0].snapshot = Some((71_000, 100_000));
         report.status.peers[1].counted = false;
         report.status.last = LogPosition::new(133, 7);
         report.status.durable = Index(133);

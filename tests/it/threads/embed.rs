@@ -36,7 +36,7 @@ async fn concurrent_writes_survive_leader_crash() {
     }
     assert_ne!(cluster.wait_for_leader(TIMEOUT).await.expect("there should be a leader"), leader);
     cluster.restart(leader).await.expect("the node should restart");
-    cluster.wait_for_equal_nodes(TIMEOUT).await.expect("the nodes should converge");
+    cluster.wait_for_convergence(TIMEOUT).await.expect("the nodes should converge");
     cluster.shut_down().await.expect("the cluster should shut down");
 }
 
@@ -65,7 +65,7 @@ async fn partition_elects_new_leader_and_cluster_converges_after_heal() {
     assert!(others.contains(&new));
     client.submit(set("a", "1")).await.expect("the write should succeed");
     cluster.heal().await.expect("the partition should heal");
-    cluster.wait_for_equal_nodes(TIMEOUT).await.expect("the nodes should converge");
+    cluster.wait_for_convergence(TIMEOUT).await.expect("the nodes should converge");
     let refused = cluster.crash(9).await.expect_err("there is no node 9");
     assert!(matches!(refused, OperationError::Refused(_)), "{refused:?}");
     cluster.shut_down().await.expect("the cluster should shut down");

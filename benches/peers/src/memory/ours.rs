@@ -26,8 +26,9 @@ pub(super) struct Group {
 impl Group {
     pub(super) fn new() -> anyhow::Result<Self> {
         let nodes = (1..=NODES).map(|id| {
-            let options = Options::new(NodeId(id), Configuration::first(NODES));
-            let options = Options { snapshot_entries: COMPACT_EVERY, keep_entries: KEEP_ENTRIES, ..options };
+            let mut options = Options::new(NodeId(id), Configuration::first(NODES));
+            options.snapshot_entries = COMPACT_EVERY;
+            options.keep_entries = KEEP_ENTRIES;
             Raft::new(options, Recovered { epoch: Epoch(1), ..Recovered::default() }, 1)
         });
         let mut group = Self { nodes: nodes.collect(), wire: VecDeque::new(), tickets: 0, now_us: 0 };

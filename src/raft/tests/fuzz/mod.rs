@@ -12,14 +12,14 @@ mod strategies;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use crate::cores::{Disk, Stored};
+use crate::harness::{Disk, Stored};
 use crate::raft::message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply, SnapshotOutcome,
 };
 use crate::raft::{
     Base, Batch, Configuration, Digest, Effects, Entry, EntryKind, Envelope, Epoch, EventKind, HardState, Index, Input,
-    LogPosition, Message, NodeId, Options, Proposal, Raft, Send, SnapshotMeta, Status, SyncPoint, TICK_US, Term,
-    Ticket,
+    LogPosition, Message, NodeId, Options, OutgoingMessage, Proposal, Raft, SnapshotMeta, Status, SyncPoint, TICK_US,
+    Term, Ticket,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -51,7 +51,7 @@ struct Harness {
     disk: Disk,
     /// The position just before the first entry of the core's log.
     base: Base,
-    outbox: Vec<Send>,
+    outbox: Vec<OutgoingMessage>,
     dispatched: Vec<Entry>,
     digests: BTreeMap<Index, Digest>,
     digest: Digest,
@@ -375,7 +375,7 @@ impl Harness {
             .into_iter()
             .partition(|send| send.after.is_none_or(|after| after < first_unsynced));
         self.outbox = waiting;
-        for Send { envelope, .. } in ready {
+        for OutgoingMessage { envelope, .. } in ready {
             assert!(!envelope.to_string().is_empty());
             self.sent.push(envelope.clone());
             let durable = self.disk.synced.hard_state;

@@ -9,9 +9,10 @@
 //! with [`Cores::hold_disk`] or [`Cores::hold_machine`].
 //!
 //! Invariants: a crash loses exactly the unsynced writes. A message is sent once the write it
-//! depends on is synced (`Send::after`), and stays in flight until it is delivered or dropped.
+//! depends on is synced (`OutgoingMessage::after`), and stays in flight until it is delivered or dropped.
 
 mod disk;
+#[doc(hidden)]
 pub mod json;
 mod machine;
 #[cfg(test)]
@@ -26,8 +27,8 @@ pub use machine::Machine;
 
 use crate::raft::{
     ChangeMembers, Configuration, Effects, Entry, EntryKind, Envelope, Event, EventKind, Index, Input, LogPosition,
-    MemberChange, NodeId, Options, Outcome, Persist, Proposal, Raft, Recovered, Send, SnapshotMeta, Status, TICK_US,
-    Ticket, Ticks,
+    MemberChange, NodeId, Options, Outcome, OutgoingMessage, Persist, Proposal, Raft, Recovered, SnapshotMeta, Status,
+    TICK_US, Ticket, Ticks,
 };
 
 /// The number of deliveries after which [`Cores::stabilize`] gives up.
@@ -47,7 +48,7 @@ pub struct Core {
     /// The state machine.
     pub machine: Machine,
     /// Messages that wait for a write to be synced, oldest first.
-    pub outbox: Vec<Send>,
+    pub outbox: Vec<OutgoingMessage>,
     /// All responses to clients, oldest first.
     pub answers: Vec<(Ticket, Outcome)>,
     /// All events, oldest first.
@@ -584,6 +585,7 @@ impl<O: Observer> Cores<O> {
 
 /// Something that happened on one node. It is reported to an [`Observer`].
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub enum Activity<'a> {
     /// The core is about to process this input, which may be an incoming message.
     Input(&'a Input),
@@ -598,13 +600,14 @@ pub enum Activity<'a> {
     /// The node's disk has synced this write.
     Synced(&'a Persist),
     /// The node sent this message.
-    Sent(&'a Send),
+    Sent(&'a OutgoingMessage),
     /// A message from the node was lost.
     Lost(&'a Envelope, LossReason),
 }
 
 /// The reason a message was lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum LossReason {
     /// The message was explicitly dropped.
     Dropped,

@@ -1,14 +1,14 @@
 //! Runs the sessions in `tests/golden/core/` and the examples in `docs/internals/core-harness.md`
 //! through the interpreter of `raft-tui core`.
 //!
-//! `BLESS=1 cargo test --lib cores::tests::json` rewrites the expected responses. Review the diff.
+//! `BLESS=1 cargo test --lib harness::tests::json` rewrites the expected responses. Review the diff.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::cores::json::Interpreter;
+use crate::harness::json::Interpreter;
 use crate::raft::rng::Rng;
 use serde_json::Value;
 
@@ -40,7 +40,7 @@ fn compare(path: &Path, actual: &str) {
     let same = expected_line.chars().zip(actual_line.chars()).take_while(|(a, b)| a == b).count();
     let around = |line: &str| line.chars().skip(same.saturating_sub(60)).take(160).collect::<String>();
     panic!(
-        "{}: line {} differs after {same} characters\n- {}\n+ {}\nto accept: BLESS=1 cargo test --lib cores::tests::json",
+        "{}: line {} differs after {same} characters\n- {}\n+ {}\nto accept: BLESS=1 cargo test --lib harness::tests::json",
         path.display(),
         line_index + 1,
         around(expected_line),

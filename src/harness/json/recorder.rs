@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::check::trace::{Json, message};
-use crate::cores::{Activity, Core, LossReason, Observer};
-use crate::raft::{Envelope, Epoch, EventKind, Input, MessageKind, NodeId, Outcome, Send, Ticket};
+use crate::harness::{Activity, Core, LossReason, Observer};
+use crate::raft::{Envelope, Epoch, EventKind, Input, MessageKind, NodeId, Outcome, OutgoingMessage, Ticket};
 
 /// A list of messages, each as its kind and its JSON form.
 pub(super) type Messages = Vec<(MessageKind, Json)>;
@@ -64,11 +64,11 @@ impl Recorder {
     }
 
     /// Converts a message that is waiting for its sender's disk sync to JSON.
-    pub(super) fn waiting_json(&self, send: &Send) -> Json {
+    pub(super) fn waiting_json(&self, send: &OutgoingMessage) -> Json {
         message::message(&send.envelope, Some(self.cause(send)))
     }
 
-    fn cause(&self, send: &Send) -> String {
+    fn cause(&self, send: &OutgoingMessage) -> String {
         let epochs = self.epochs.get(&send.envelope.from);
         message::cause(&send.cause, |from| epochs?.get(&from).copied())
     }

@@ -6,7 +6,7 @@ use super::commands::CommandResult;
 use super::fields::{Fields, one_or_many};
 use super::recorder::Recorder;
 use crate::check::trace::Json;
-use crate::cores::{Core, Cores};
+use crate::harness::{Core, Cores};
 use crate::raft::{PeerStatus, Persist, Raft, Role, Status, Ticks};
 
 /// The node fields that are shown by default.

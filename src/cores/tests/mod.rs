@@ -1,3 +1,0 @@
-//! Tests of the `cores` module.
-
-mod json;
