@@ -109,7 +109,7 @@ pub enum AlarmKind {
     FullDisk,
     /// A follower of another engine has no connection to a second one, although both follow the leader.
     NoConnection,
-    /// A node's memory has no room for more data. Consoles up to release 0.6.0 get `LowMemory` instead.
+    /// A node's memory has no room for more data.
     FullMemory,
     /// Two processes run on copies of one data directory.
     Duplicate,

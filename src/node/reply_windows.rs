@@ -85,12 +85,8 @@ struct Window<A> {
     kept: QueueMap<u64, u64>,
     kept_bytes: u64,
     held: QueueMap<u64, Held<A>>,
-    /// The commands that were neither applied nor finally refused, and have yet to be retried.
-    refused: QueueMap<u64, ()>,
     /// The command that was refused so that its retry would release replies.
     asked: Option<u64>,
-    /// Whether such a retry has released nothing, and the client has asked for no reply again since.
-    has_fruitless_retry: bool,
     used_at: ClusterTime,
 }
 
@@ -106,9 +102,7 @@ impl<A> Window<A> {
             kept: QueueMap::default(),
             kept_bytes: 0,
             held: QueueMap::default(),
-            refused: QueueMap::default(),
             asked: None,
-            has_fruitless_retry: false,
             used_at: now,
         }
     }
@@ -136,33 +130,10 @@ impl<A> Window<A> {
             return;
         }
         self.asked = None;
-        self.has_fruitless_retry = false;
-        self.release(unanswered);
-    }
-
-    fn release(&mut self, unanswered: u64) {
         self.unanswered = unanswered;
         while let Some((_, bytes)) = self.kept.pop_first_if(|number, _| number < unanswered) {
             self.kept_bytes -= bytes;
         }
-        while self.refused.pop_first_if(|number, ()| number < unanswered).is_some() {}
-    }
-
-    /// Clients up to release 0.6.0 retry with their first stamp, and would never release a reply. But a
-    /// refusal follows the kept replies on the connection, so its retry shows that they have arrived,
-    /// unless that connection was lost. In that case the client asks for them before a second retry.
-    ///
-    /// Such a client also skips numbers, so one that has not been seen by now is taken to be unused.
-    /// Returns whether the client has waited enough.
-    fn release_for_old_client(&mut self, retried: u64) -> bool {
-        self.asked = None;
-        if self.pending > 0 || !std::mem::replace(&mut self.has_fruitless_retry, true) {
-            return false;
-        }
-        let first_held = self.held.iter().next().map_or(retried, |(number, _)| number);
-        let first_refused = self.refused.iter().next().map_or(retried, |(number, ())| number);
-        self.release(retried.min(first_held).min(first_refused).max(self.unanswered));
-        true
     }
 
     fn record_reply(&mut self, number: u64, bytes: u64) {
@@ -182,8 +153,7 @@ impl<A> Window<A> {
         Verdict::Admit(command, Place { session, number, expected_bytes })
     }
 
-    fn refuse(&mut self, command: Submission<A>) -> Verdict<A> {
-        self.refused.insert(command.stamp.number, ());
+    fn refuse(&self, command: Submission<A>) -> Verdict<A> {
         let uncommitted_bytes = self.kept_bytes + self.expected_bytes;
         Verdict::Refuse(command.responder, ClientOutcome::Busy { uncommitted_bytes })
     }
@@ -229,14 +199,12 @@ impl<A> ReplyWindows<A> {
         let window = self.windows.entry(session).or_insert_with(|| Window::new(now));
         window.used_at = now;
         window.acknowledge(unanswered);
-        window.refused.remove(number);
-        if window.kept.get(number).is_some() {
-            window.has_fruitless_retry = false;
+        // If this retry has released nothing, the next one may, so the command can be asked for again.
+        if window.asked == Some(number) {
+            window.asked = None;
         }
-        // This command passes even if one that the client has given up on keeps the replies from being released.
-        let has_waited_enough = window.asked == Some(number) && window.release_for_old_client(number);
         let bytes = command.command.len() as u64;
-        if has_waited_enough || window.surely_fits() || window.always_passes(number) || has_reply() {
+        if window.surely_fits() || window.always_passes(number) || has_reply() {
             self.expected_bytes += window.next_reply_bytes();
             self.verdicts.push(window.admit(command));
         } else if self.held_bytes + bytes > HELD_BYTES_MAX && !window.held.is_empty() {
@@ -259,16 +227,10 @@ impl<A> ReplyWindows<A> {
         let window = self.windows.get_mut(&place.session).expect("a window should outlive its pending commands");
         window.pending -= 1;
         window.expected_bytes -= place.expected_bytes;
-        match outcome {
-            ClientOutcome::Applied { reply, .. } => {
-                window.record_reply(place.number, reply_cost_bytes(reply));
-                if window.is_too_small {
-                    window.size += 1;
-                }
-            }
-            ClientOutcome::NotApplied { reason } if !reason.is_transient() => {}
-            _ => {
-                window.refused.insert(place.number, ());
+        if let ClientOutcome::Applied { reply, .. } = outcome {
+            window.record_reply(place.number, reply_cost_bytes(reply));
+            if window.is_too_small {
+                window.size += 1;
             }
         }
         if !window.held.is_empty() && self.answered.last() != Some(&place.session) {

@@ -3,10 +3,9 @@
 use bytes::Bytes;
 
 use crate::machine::kv::{
-    KEY_MAX, KvCommand,  KvPage, KvQuery, KvReply, KvStore, VALUE_MAX, describe_query, parse_command,
-    parse_query,
+    KEY_MAX, KvCommand, KvPage, KvQuery, KvReply, KvStore, VALUE_MAX, describe_query, parse_command, parse_query,
 };
-use crate::machine::{ApplyContext,  StateMachine as _};
+use crate::machine::{ApplyContext, StateMachine as _};
 
 fn list(store: &KvStore, mut page: KvPage) -> Vec<Bytes> {
     let mut keys = Vec::new();

@@ -52,16 +52,12 @@ struct Sender {
 #[derive(Default)]
 struct Client {
     session: u64,
-    /// Whether it retries with the first stamp and skips numbers, as releases up to 0.6.0 do.
-    is_old: bool,
     is_paused: bool,
     last: u64,
     submitted: u64,
     /// The first stamp and the reply size of each command without an answer.
     waiting: BTreeMap<u64, (Stamp, usize)>,
     unsent: BTreeSet<u64>,
-    /// The refused commands of an old client, with the time of their retry.
-    delayed: Vec<(ClusterTime, u64)>,
     inbox: VecDeque<(u64, ClientOutcome)>,
     refusals: u64,
     /// The numbers of its commands, in the order in which they were applied.
@@ -76,7 +72,6 @@ impl Client {
     fn submit(&mut self, count: u64, reply_bytes: usize) {
         self.submitted += count;
         for _ in 0..count {
-            self.last += u64::from(self.is_old);
             let stamp = Stamp { session: self.session, number: self.last + 1, unanswered: self.unanswered() };
             self.last += 1;
             self.waiting.insert(self.last, (stamp, reply_bytes));
@@ -84,15 +79,10 @@ impl Client {
         }
     }
 
-    fn read(&mut self, now: ClusterTime) {
-        self.unsent.extend(self.delayed.extract_if(.., |(at, _)| *at <= now).map(|(_, number)| number));
+    fn read(&mut self) {
         while let Some((number, outcome)) = self.inbox.pop_front() {
             match outcome {
                 ClientOutcome::Applied { .. } => drop(self.waiting.remove(&number)),
-                // The delays vary, so that retries overtake each other.
-                ClientOutcome::Busy { .. } if self.is_old => {
-                    self.delayed.push((now + ClusterDuration::from_micros(20_000 + number * 7 % 5 * 1_000), number));
-                }
                 ClientOutcome::Busy { .. } => {
                     self.refusals += 1;
                     self.unsent.insert(number);
@@ -153,7 +143,7 @@ impl World {
         for number in std::mem::take(&mut self.clients[client].unsent) {
             let sender = &self.clients[client];
             let Some(&(first, reply_bytes)) = sender.waiting.get(&number) else { continue };
-            let stamp = if sender.is_old { first } else { Stamp { unanswered: sender.unanswered(), ..first } };
+            let stamp = Stamp { unanswered: sender.unanswered(), ..first };
             let command = Bytes::copy_from_slice(&reply_bytes.to_le_bytes());
             let table = self.state.sessions();
             let command = Submission { stamp, command, responder: Sender { client, number } };
@@ -181,7 +171,7 @@ impl World {
         self.now += ROUND;
         for client in 0..self.clients.len() {
             if !self.clients[client].is_paused {
-                self.clients[client].read(self.now);
+                self.clients[client].read();
                 self.send(client);
             }
         }
@@ -195,6 +185,18 @@ impl World {
         self.execute_verdicts();
         let pending: Vec<Place> = self.log.iter().map(|(_, place)| *place).collect();
         self.windows.assert_counts(&pending);
+    }
+
+    /// Returns the number of the first command that is refused. The client has not read that yet.
+    fn run_until_refusal(&mut self, client: usize) -> u64 {
+        loop {
+            self.round();
+            for (number, outcome) in &self.clients[client].inbox {
+                if matches!(outcome, ClientOutcome::Busy { .. }) {
+                    return *number;
+                }
+            }
+        }
     }
 
     /// What the old leader held or had yet to commit is lost, and so are the connections.
@@ -225,16 +227,12 @@ fn bursts_of_any_size_are_answered_and_end_no_session() {
     for (clients, commands, reply_bytes) in
         [(1, 600, LARGE), (1, 40, 1 << 20), (1, 1_000, 20_000), (50, 40, LARGE), (100, 10, LARGE), (20, 200, 5_000)]
     {
-        for is_old in [false, true] {
-            let mut world = World::new();
-            for _ in 0..clients {
-                let client = world.connect();
-                client.is_old = is_old;
-                client.submit(commands, reply_bytes);
-            }
-            world.finish();
-            assert!(is_old || world.clients.iter().all(|client| client.applied.is_sorted()), "{clients} × {commands}");
+        let mut world = World::new();
+        for _ in 0..clients {
+            world.connect().submit(commands, reply_bytes);
         }
+        world.finish();
+        assert!(world.clients.iter().all(|client| client.applied.is_sorted()), "{clients} × {commands}");
     }
 }
 
@@ -323,33 +321,13 @@ fn clients_that_leave_after_a_burst_end_no_session() {
 
 #[test]
 fn bursts_leave_one_reply_behind_and_do_not_slow_later_ones() {
-    for is_old in [false, true] {
-        let mut world = World::new();
-        for bursts in 1..=25 {
-            let client = world.connect();
-            client.is_old = is_old;
-            client.submit(600, LARGE);
-            let rounds = world.finish();
-            assert!(rounds < 1_500, "burst {bursts} took {rounds} rounds");
-            assert!(world.state.sessions().size_bytes() < bursts * 2 * LARGE as u64);
-        }
-    }
-}
-
-#[test]
-fn old_client_gets_past_a_command_that_it_has_given_up_on() {
     let mut world = World::new();
-    let client = world.connect();
-    client.is_old = true;
-    client.submit(40, LARGE);
-    while world.clients[1].delayed.is_empty() {
-        world.round();
+    for bursts in 1..=25 {
+        world.connect().submit(600, LARGE);
+        let rounds = world.finish();
+        assert!(rounds < 100, "burst {bursts} took {rounds} rounds");
+        assert!(world.state.sessions().size_bytes() < bursts * 2 * LARGE as u64);
     }
-    let client = &mut world.clients[1];
-    let (_, number) = client.delayed.remove(0);
-    client.waiting.remove(&number);
-    client.submitted -= 1;
-    world.finish();
 }
 
 #[test]
@@ -400,16 +378,21 @@ fn late_answer_to_a_command_that_was_given_up_takes_no_room() {
 }
 
 #[test]
+fn retry_that_overtakes_the_release_of_earlier_replies_costs_only_a_round() {
+    let mut world = World::new();
+    world.connect().submit(200, LARGE);
+    let refused = world.run_until_refusal(1);
+    world.clients[1].inbox.retain(|(number, _)| *number != refused);
+    world.clients[1].unsent.insert(refused);
+    world.send(1);
+    assert!(world.finish() < 20);
+}
+
+#[test]
 fn client_gets_past_a_command_that_it_has_given_up_on() {
     let mut world = World::new();
     world.connect().submit(200, LARGE);
-    let refused = loop {
-        world.round();
-        let is_refusal = |(_, outcome): &&(u64, ClientOutcome)| matches!(outcome, ClientOutcome::Busy { .. });
-        if let Some((number, _)) = world.clients[1].inbox.iter().find(is_refusal) {
-            break *number;
-        }
-    };
+    let refused = world.run_until_refusal(1);
     world.clients[1].waiting.remove(&refused);
     world.clients[1].submitted -= 1;
     // The others are held for a second, which is 500 rounds, before one of them is asked for instead.

@@ -22,8 +22,8 @@ use super::client::{
 };
 use super::pings::{BACKLOG_FLAG, Pings};
 use super::protocol::{
-    Admission, CLIENTS_SINCE, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode,
-    HELLO_BYTES_MAX, Hello, MAGIC, NodeState, Proof, Purpose, Rejection, SubscriptionLevel, VERSIONS, Welcome,
+    Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
+    MAGIC, NodeState, Proof, Purpose, Rejection, SubscriptionLevel, VERSIONS, Welcome,
 };
 use super::tokens::{Claim, Holder, Tokens, proof, random_bytes};
 use super::traffic::Traffic;
@@ -36,9 +36,6 @@ use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
 use crate::transport::net::{RECONNECT_INTERVAL, Wire};
 use crate::transport::tls::{CertificateRejection, Tls};
 use crate::util::sync::lock;
-
-/// What a client subscribes to on a node of an older release, which also reports a new leader at once.
-const OLD_NODE_LEVEL: SubscriptionLevel = SubscriptionLevel::States { interval_ms: 500 };
 /// The connection is dropped if a write waits for this long while the node sends nothing.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Progress counts for a request on this many connections. Each starts the transfer from the beginning,
@@ -92,8 +89,6 @@ pub(super) struct ConnectionTask {
     spec: ConnectionSpec,
     /// The access level to request, which is lowered if the node has fault injection disabled.
     access: Access,
-    /// The protocol version negotiated in the last handshake.
-    version: u16,
     /// The cluster that has answered first. Requests go to no other.
     cluster: Option<u128>,
     /// The level of detail to subscribe to.
@@ -178,7 +173,6 @@ impl ConnectionTask {
     ) -> Self {
         Self {
             access: spec.access,
-            version: VERSIONS.0,
             cluster: None,
             spec,
             detail,
@@ -381,10 +375,7 @@ impl ConnectionTask {
             Challenge::Prove { version, .. } if version < VERSIONS.0 || version > VERSIONS.1 => {
                 return Err(ConnectError::refused(Rejection::Version.to_string()));
             }
-            Challenge::Prove { nonce, proof_wanted, version } => {
-                self.version = version;
-                (nonce, proof_wanted)
-            }
+            Challenge::Prove { nonce, proof_wanted, .. } => (nonce, proof_wanted),
             Challenge::Refused(refusal) => return Err(self.refused(refusal)),
         };
         let claim = Claim { console_nonce: nonce, node_nonce, session: *session, access: self.access };
@@ -394,9 +385,7 @@ impl ConnectionTask {
             return Err(ConnectError::refused(format!("it requires a token: pass yours with --token-file{chaos}")));
         }
         writer.feed(&Proof { hmac }).await?;
-        if self.version >= CLIENTS_SINCE {
-            writer.feed(&if self.is_client() { Purpose::Client } else { Purpose::Console }).await?;
-        }
+        writer.feed(&if self.is_client() { Purpose::Client } else { Purpose::Console }).await?;
         writer.flush().await?;
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.set_max_bytes(FRAME_BYTES_MAX);
@@ -556,10 +545,7 @@ impl ConnectionTask {
     async fn fill(&mut self, output: &mut Output, incarnation: Incarnation) -> Result<(), ConnectError> {
         if output.must_subscribe && !output.writer.is_full() {
             output.must_subscribe = false;
-            let mut detail = *self.detail.borrow_and_update();
-            if detail == SubscriptionLevel::Leadership && self.version < CLIENTS_SINCE {
-                detail = OLD_NODE_LEVEL;
-            }
+            let detail = *self.detail.borrow_and_update();
             output.feed(&FromConsole::Follow(detail)).await?;
         }
         while !output.writer.is_full()
@@ -591,17 +577,6 @@ impl ConnectionTask {
             self.pending.remove(&number);
             return Ok(());
         }
-        if request.min_version() > self.version {
-            if let Some(pending) = self.pending.remove(&number) {
-                let message =
-                    String::from("this node runs an older version of raft-tui that does not support this request");
-                let _ = pending
-                    .outgoing
-                    .reply_tx
-                    .send(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message }));
-            }
-            return Ok(());
-        }
         let ask = FromConsole::Request { id: number, if_unchanged: *if_unchanged, request: request.clone() };
         pending.sent_to = Some(incarnation);
         pending.attempts += 1;
@@ -624,11 +599,7 @@ impl ConnectionTask {
     /// state.
     fn handle_message(&mut self, message: FromNode, subscription: &mut Subscription) -> Result<bool, ConnectError> {
         match message {
-            FromNode::State { number, state } => {
-                *subscription = Subscription { last: Some((number, state)), resubscribed: false };
-                self.publish(subscription)?;
-            }
-            FromNode::StateWith { number, mut state, parts } => {
+            FromNode::State { number, mut state, parts } => {
                 if state_parts::apply(&mut state, &parts).is_err() {
                     return Ok(subscription.should_resubscribe());
                 }
@@ -654,7 +625,7 @@ impl ConnectionTask {
                     let _ = pending.outgoing.reply_tx.send(Ok(reply));
                 }
             }
-            FromNode::Alive { .. } => {}
+            FromNode::Alive { .. } | FromNode::Unused => {}
         }
         Ok(false)
     }

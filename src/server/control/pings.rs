@@ -4,7 +4,7 @@
 //! only often enough to keep its connection open.
 //!
 //! On a slow link, pings and their echoes wait behind large messages. Each end then tells the other that
-//! bytes still arrive, in a way that older releases take for an ordinary ping or echo.
+//! bytes still arrive, with a marked ping or echo.
 
 use std::pin::Pin;
 use std::time::Duration;

@@ -44,32 +44,11 @@ use crate::transport::alarm::{AlarmKind, Problem};
 /// The first bytes of a console's first frame.
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
-/// The oldest and newest supported protocol versions.
-pub const VERSIONS: (u16, u16) = (3, 10);
+/// The oldest and newest supported protocol versions. The oldest is that of the last release.
+pub const VERSIONS: (u16, u16) = (9, 10);
 
 /// The protocol version that added [`Rejection::OtherUser`].
 pub(crate) const OTHER_USER_SINCE: u16 = 10;
-
-/// The protocol version that added [`NodeState::sent`].
-pub(crate) const SENT_SINCE: u16 = 9;
-
-/// The protocol version that added [`AlarmKind::FullMemory`] and [`AlarmKind::Duplicate`].
-const FULL_MEMORY_SINCE: u16 = 9;
-
-/// The protocol version that added [`AlarmKind::FullDisk`].
-const FULL_DISK_SINCE: u16 = 8;
-
-/// The protocol version that added [`Purpose`] and [`SubscriptionLevel::Leadership`].
-pub const CLIENTS_SINCE: u16 = 7;
-
-/// The protocol version that added [`NodeState::delays`].
-pub(crate) const DELAYS_SINCE: u16 = 6;
-
-/// The protocol version that added [`NodeState::alarm_kinds`].
-pub(crate) const ALARM_KINDS_SINCE: u16 = 5;
-
-/// The protocol version that added [`NodeState::environment`].
-pub(crate) const ENVIRONMENT_SINCE: u16 = 4;
 
 /// The maximum size of a handshake frame in either direction.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -218,20 +197,7 @@ pub enum FromConsole {
     },
 }
 
-impl ControlRequest {
-    /// Returns the first protocol version that supports this request.
-    pub(crate) const fn min_version(&self) -> u16 {
-        match self {
-            Self::Journal => 4,
-            Self::CrashFor { .. } | Self::FailDiskFor { .. } | Self::CheckReturn | Self::Restart => 8,
-            Self::Nudge(crate::model::request::Nudge::Rules(_)) => 7,
-            Self::Nudge(_) | Self::SetClock { .. } => 6,
-            _ => VERSIONS.0,
-        }
-    }
-}
-
-/// An alarm in the form that all protocol versions support.
+/// An alarm without its kind, which is in [`NodeState::alarm_kinds`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlarmText {
     pub node: NodeId,
@@ -267,8 +233,8 @@ pub struct NodeState {
     pub console_bytes: u64,
     /// The number of events dropped because the node's observers were too slow.
     pub dropped_details: u64,
-    /// The node's measurements of its links, disk and certificate. Control protocol version 3 has
-    /// no such field, so serde skips it and it is sent separately (see `state_parts`).
+    /// The node's measurements of its links, disk and certificate. Serde skips this field, and it is
+    /// sent separately (see `state_parts`).
     #[serde(skip)]
     pub environment: NodeEnvironment,
     /// The messages that the node has just sent. They are sent separately too. A node in another
@@ -291,29 +257,11 @@ pub struct NodeState {
     pub data: Option<crate::model::DataSample>,
 }
 
-fn encode_alarm_kind(kind: &AlarmKind) -> Bytes {
-    Bytes::from(crate::util::codec::encode(kind).unwrap_or_default())
-}
-
 impl NodeState {
     pub(crate) fn add_alarm(&mut self, Problem { kind, about, text }: Problem) {
-        let kind = encode_alarm_kind(&kind);
+        let kind = Bytes::from(crate::util::codec::encode(&kind).unwrap_or_default());
         self.alarms.push(AlarmText { node: self.id, text });
         self.alarm_kinds.push((kind, about.unwrap_or(self.id)));
-    }
-
-    /// Returns this state with only such alarm kinds as a console of this protocol version knows.
-    pub(crate) fn with_alarm_kinds_of(mut self: Arc<Self>, version: u16) -> Arc<Self> {
-        for index in 0..self.alarm_kinds.len() {
-            let known = match self.alarm_kind(index).0 {
-                AlarmKind::FullDisk if version < FULL_DISK_SINCE => AlarmKind::LowSpace,
-                AlarmKind::FullMemory if version < FULL_MEMORY_SINCE => AlarmKind::LowMemory,
-                AlarmKind::Duplicate if version < FULL_MEMORY_SINCE => AlarmKind::DataDirectory,
-                _ => continue,
-            };
-            Arc::make_mut(&mut self).alarm_kinds[index].0 = encode_alarm_kind(&known);
-        }
-        self
     }
 
     /// Returns the kind of the alarm at `index`, and the node that the alarm concerns. Kinds added
@@ -333,12 +281,8 @@ impl NodeState {
 /// A message from a node after the handshake.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum FromNode {
-    /// The node's full state. Sent first after `Follow`, and whenever a delta would be larger.
-    State {
-        /// The sequence number of this state update on the connection.
-        number: u64,
-        state: Box<NodeState>,
-    },
+    /// Never sent. It keeps the positions of the other variants.
+    Unused,
     /// The changes to the node's state since the previous update, `number - 1`. A console that
     /// missed that update must resubscribe.
     Change {
@@ -359,9 +303,8 @@ pub enum FromNode {
     Reply { id: u64, reply: ControlReply },
     /// The reply to a ping. With the number 0, it says that the console's requests are still arriving.
     Alive { echo: u64 },
-    /// Like [`Self::State`], but also carries the fields that the encoding of `NodeState` omits.
-    /// Added in version 4.
-    StateWith {
+    /// The node's full state. Sent first after `Follow`, and whenever a delta would be larger.
+    State {
         /// The sequence number of this state update on the connection.
         number: u64,
         state: Box<NodeState>,

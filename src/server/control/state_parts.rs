@@ -1,8 +1,7 @@
 //! Delta encoding of a node's state, so that only changes are sent to consoles.
 //!
 //! A [`NodeState`] is split into `PARTS` parts, each holding a few fields that change together.
-//! Part numbers and field order belong to the protocol: a new field needs a new part, which is not
-//! sent to older consoles.
+//! Part numbers and field order belong to the protocol: a new field needs a new part and a new version.
 //!
 //! Applying `changes(a, b)` to `a` yields `b`. An unknown or undecodable part is an error, after
 //! which the console resubscribes.
@@ -12,20 +11,8 @@ use bytes::Bytes;
 use super::protocol::NodeState;
 use crate::util::codec::{self, CodecError};
 
-/// Parts with this number or higher were added after control protocol version 3. They are left out
-/// of the encoding of `NodeState` and sent separately, so that version 3 consoles can still decode
-/// it.
+/// Parts with this number or higher are left out of the encoding of `NodeState`, and sent beside it.
 pub(crate) const FIRST_EXTENSION_PART: u8 = 21;
-
-/// The number of the state part that holds the alarm kinds. This part and all higher-numbered ones
-/// require control protocol version 5.
-pub(crate) const ALARM_KINDS_PART: u8 = 22;
-
-/// This state part and all higher-numbered ones require control protocol version 6.
-pub(crate) const DELAYS_PART: u8 = 25;
-
-/// This state part and all higher-numbered ones require control protocol version 9.
-pub(crate) const SENT_PART: u8 = 27;
 
 /// An error from applying a state delta. The state must be discarded afterwards.
 #[derive(Debug, thiserror::Error)]

@@ -40,7 +40,7 @@ async fn client_reconnects_and_keeps_last_known_node_state() {
     let mut node = ScriptedNode::new().await;
     let connection = Connection::open(node.spec());
     let mut console = node.accept(&welcome(1)).await;
-    console.send(FromNode::State { number: 1, state: Box::new(sample_state(1, 42)) }).await;
+    console.send(FromNode::State { number: 1, state: Box::new(sample_state(1, 42)), parts: Vec::new() }).await;
     wait_for_snapshot(&connection, |snapshot| snapshot.node_state.is_some()).await;
     drop(console);
     let lost = wait_for_snapshot(&connection, is_lost).await;
@@ -122,7 +122,7 @@ async fn client_resubscribes_after_missing_a_state_delta() {
     assert!(matches!(console.next().await, FromConsole::Follow(_)));
     let change = |from: &NodeState, to: &NodeState| state_parts::changes(Some(from), to).unwrap();
     let [one, two, three] = [1, 2, 3].map(|now_us| sample_state(1, now_us));
-    console.send(FromNode::State { number: 1, state: Box::new(one.clone()) }).await;
+    console.send(FromNode::State { number: 1, state: Box::new(one.clone()), parts: Vec::new() }).await;
     console.send(FromNode::Change { number: 2, parts: change(&one, &two) }).await;
     wait_for_snapshot(&connection, |snapshot| snapshot.node_state.as_ref().is_some_and(|state| state.now_us == 2))
         .await;
@@ -131,7 +131,7 @@ async fn client_resubscribes_after_missing_a_state_delta() {
     console.send(FromNode::Change { number: 5, parts: change(&two, &three) }).await;
     assert!(matches!(console.next().await, FromConsole::Follow(_)));
     assert_eq!(connection.snapshot().borrow().node_state.as_ref().unwrap().now_us, 2);
-    console.send(FromNode::State { number: 6, state: Box::new(sample_state(1, 7)) }).await;
+    console.send(FromNode::State { number: 6, state: Box::new(sample_state(1, 7)), parts: Vec::new() }).await;
     wait_for_snapshot(&connection, |snapshot| snapshot.node_state.as_ref().is_some_and(|state| state.now_us == 7))
         .await;
 }
@@ -191,7 +191,7 @@ async fn client_recovers_from_malformed_messages_sent_by_node() {
     let mut console = node.accept(&welcome(1)).await;
     let mut long = sample_state(1, 1);
     long.own.as_mut().unwrap().status.votes = vec![NodeId(1); 100_000];
-    console.send(FromNode::State { number: 1, state: Box::new(long) }).await;
+    console.send(FromNode::State { number: 1, state: Box::new(long), parts: Vec::new() }).await;
     wait_for_snapshot(
         &connection,
         |snapshot| matches!(&snapshot.connection, ConnectionState::Lost { message, .. } if message.contains("votes")),
@@ -200,7 +200,7 @@ async fn client_recovers_from_malformed_messages_sent_by_node() {
     // If a state delta cannot be decoded, the client requests the full state.
     let mut console = node.accept(&welcome(1)).await;
     assert!(matches!(console.next().await, FromConsole::Follow(_)));
-    console.send(FromNode::State { number: 1, state: Box::new(sample_state(1, 1)) }).await;
+    console.send(FromNode::State { number: 1, state: Box::new(sample_state(1, 1)), parts: Vec::new() }).await;
     console
         .send(FromNode::Change { number: 2, parts: vec![(0, Bytes::from_static(b"\xff\xff\xff\xff\xff\xff"))] })
         .await;
@@ -241,7 +241,7 @@ async fn client_escapes_control_characters_in_strings_from_a_node() {
         remaining_ms: 1,
     }];
     picture.members[0].peer_address = evil();
-    console.send(FromNode::State { number: 1, state: Box::new(picture) }).await;
+    console.send(FromNode::State { number: 1, state: Box::new(picture), parts: Vec::new() }).await;
     let violated = Event { term: Term(1), cause: Cause::Tick, kind: EventKind::Violated { evidence: evil() } };
     let kinds = [
         ClusterEventKind::Node { node: NodeId(1), event: violated },

@@ -2,10 +2,9 @@
 
 use crate::node::ClientOutcome;
 use crate::server::control::protocol::{
-    BackupPart, ControlReply, ControlRequest, ENVIRONMENT_SINCE, FromConsole, FromNode, Precondition, Rejection,
-    SubscriptionLevel, VERSIONS,
+    BackupPart, ControlReply, ControlRequest, FromConsole, FromNode, Precondition, Rejection, SubscriptionLevel,
+    VERSIONS,
 };
-use crate::server::control::state_parts::{FIRST_EXTENSION_PART, SENT_PART};
 use crate::util::time::ClusterTime;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -416,36 +415,12 @@ async fn faults_of_silent_session_end_while_those_of_active_session_remain() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_console_is_not_sent_newer_state_fields() {
+async fn console_of_every_supported_version_gets_the_whole_state() {
     let fixture = ServerFixture::new(NO_KEYS, None);
-    let known = async |versions| {
-        let mut console = fixture.connect(Greeting { versions, ..viewer() }).await.unwrap();
+    for version in VERSIONS.0..=VERSIONS.1 {
+        let mut console = fixture.connect(Greeting { versions: (3, version), ..viewer() }).await.unwrap();
         console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 50 })).await;
-        console.next_state().await;
-        let state = console.next_state().await;
-        let is_newer = |message: &FromNode| match message {
-            FromNode::StateWith { .. } => true,
-            FromNode::Change { parts, .. } => parts.iter().any(|(part, _)| *part >= FIRST_EXTENSION_PART),
-            _ => false,
-        };
-        (state.environment.certificate_days, console.received.iter().any(is_newer))
-    };
-    assert_eq!(known(VERSIONS).await, (Some(30), true));
-    assert_eq!(known((VERSIONS.0, ENVIRONMENT_SINCE - 1)).await, (None, false));
-}
-
-#[tokio::test(start_paused = true)]
-async fn older_consoles_never_receive_the_sent_messages() {
-    let fixture = ServerFixture::new(NO_KEYS, None);
-    for version in ENVIRONMENT_SINCE..=VERSIONS.1 {
-        let mut console = fixture.connect(Greeting { versions: (VERSIONS.0, version), ..viewer() }).await.unwrap();
-        console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 50 })).await;
-        console.next_state().await;
-        let has_part = |message: &FromNode| match message {
-            FromNode::StateWith { parts, .. } => parts.iter().any(|(part, _)| *part == SENT_PART),
-            _ => false,
-        };
-        assert_eq!(console.received.iter().any(has_part), version >= 9, "version {version}");
+        assert_eq!(console.next_state().await.environment.certificate_days, Some(30));
     }
 }
 
@@ -466,9 +441,7 @@ async fn subscriber_gets_full_state_then_deltas_showing_injected_faults() {
         .received
         .iter()
         .filter_map(|message| match message {
-            FromNode::State { number, .. } | FromNode::StateWith { number, .. } | FromNode::Change { number, .. } => {
-                Some(*number)
-            }
+            FromNode::State { number, .. } | FromNode::Change { number, .. } => Some(*number),
             _ => None,
         })
         .collect();

@@ -11,14 +11,11 @@ use crate::engine::{AttachSpec, attach};
 use crate::machine::kv::KvStore;
 use crate::model::journal::JournalPart;
 use crate::model::narrate::describe_event;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, RefusalCode, RunState};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, RunState};
 use crate::raft::{Cause, Configuration, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};
 use crate::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal, read_recent};
 use crate::server::control::port::EventBus;
-use crate::server::control::protocol::{ControlReply, ControlRequest};
-use crate::support::scripted::{ScriptedNode, welcome};
 use crate::support::session::TestSession;
-use crate::support::wait::{TIMEOUT, with_timeout};
 use crate::transport::net::Tcp;
 use crate::util::time::ClusterTime;
 
@@ -155,19 +152,6 @@ fn unwritable_journal_raises_alarm() {
     assert_eq!(journal.read().blocking_recv().map(|part| part.entries.len()), Ok(0));
     assert!(journal.alarm().is_some_and(|text| text.contains("cannot write")));
     journal.close();
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn journal_request_is_not_sent_to_older_node() {
-    let mut node = ScriptedNode::new().await;
-    let line = crate::server::control::client::Connection::open(node.spec());
-    let mut connection = node.accept_as(3, &welcome(1)).await;
-    let refused = with_timeout(line.request(ControlRequest::Journal, None, TIMEOUT))
-        .await
-        .expect("the request should be answered");
-    assert!(matches!(refused, ControlReply::Refused { code: RefusalCode::Unsupported, .. }), "{refused:?}");
-    let received = connection.until_alive().await;
-    assert!(!received.iter().any(|received| format!("{received:?}").contains("Journal")), "{received:?}");
 }
 
 #[test]

@@ -1,11 +1,10 @@
 //! Tests of the delta encoding of node states.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::model::{
-    AlarmKind, Dropped, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, NativeReport, NodeEnvironment,
-    PeerTraffic, RecentActivity, RunState, Traffic,
+    Dropped, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, NativeReport, NodeEnvironment, PeerTraffic,
+    RecentActivity, RunState, Traffic,
 };
 use crate::raft::rng::Rng;
 use crate::raft::status::Status;
@@ -19,7 +18,6 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use crate::support::views;
-use crate::transport::alarm::Problem;
 
 fn text(length: u64) -> String {
     "x".repeat(length as usize)
@@ -196,20 +194,5 @@ fn state_delta_cannot_add_or_remove_the_node_report() {
         let parts = changes(Some(old), new).unwrap();
         assert_eq!(parts.len(), usize::from(PARTS));
         assert!(matches!(apply(&mut old.clone(), &parts), Err(StatePartError::OtherReport(_))));
-    }
-}
-
-#[test]
-fn older_consoles_get_alarms_under_a_kind_that_they_know() {
-    for (kind, since, older) in [
-        (AlarmKind::FullDisk, 8, AlarmKind::LowSpace),
-        (AlarmKind::FullMemory, 9, AlarmKind::LowMemory),
-        (AlarmKind::Duplicate, 9, AlarmKind::DataDirectory),
-    ] {
-        let mut state = NodeState { alarms: Vec::new(), alarm_kinds: Vec::new(), ..random_state(5) };
-        state.add_alarm(Problem::local(kind.clone(), String::new()));
-        let state = Arc::new(state);
-        assert_eq!(Arc::clone(&state).with_alarm_kinds_of(since).alarm_kind(0).0, kind);
-        assert_eq!(state.with_alarm_kinds_of(since - 1).alarm_kind(0).0, older);
     }
 }

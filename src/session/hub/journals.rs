@@ -1,7 +1,6 @@
 //! Reads each node's journal once, to learn about events that predate the session.
 //!
-//! A node without a journal, such as one that runs an older release, causes no error. Its past is
-//! shown as unknown.
+//! A node without a journal causes no error. Its past is shown as unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -68,7 +68,7 @@ async fn answer(
     state.members = members;
     while let Ok(Some(message)) = connection.reader.next::<FromConsole>().await {
         let response = match &message {
-            FromConsole::Follow(_) => FromNode::State { number: 1, state: Box::new(state.clone()) },
+            FromConsole::Follow(_) => FromNode::State { number: 1, state: Box::new(state.clone()), parts: Vec::new() },
             FromConsole::Alive { echo } => FromNode::Alive { echo: *echo },
             FromConsole::Request { id, request, .. } => FromNode::Reply { id: *id, reply: reply(request) },
         };

@@ -19,9 +19,8 @@ use raft_tui::raft::{
 use raft_tui::server::control::audit::Audit;
 use raft_tui::server::control::port::{ControlConfig, EventBus, LeasedDisk, NodeService, ReplyTo, ServerState, serve};
 use raft_tui::server::control::protocol::{
-    Admission, CLIENTS_SINCE, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, Fault, FromConsole, FromNode,
-    HELLO_BYTES_MAX, Hello, MAGIC, Member, NodeState, Precondition, Proof, Purpose, ReadLevel, Rejection, VERSIONS,
-    Welcome,
+    Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, Fault, FromConsole, FromNode, HELLO_BYTES_MAX,
+    Hello, MAGIC, Member, NodeState, Precondition, Proof, Purpose, ReadLevel, Rejection, VERSIONS, Welcome,
 };
 use raft_tui::server::control::state_parts::apply;
 use raft_tui::server::control::tokens::{Claim, Holder, Token, Tokens, proof, random_bytes};
@@ -419,15 +418,13 @@ impl Console {
         let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.send(&Hello { magic: MAGIC, versions, access, name, session, nonce }).await?;
-        let (node_nonce, version) = match reader.next::<Challenge>().await?.ok_or(LoginError::Closed)? {
-            Challenge::Prove { nonce, version, .. } => (nonce, version),
+        let node_nonce = match reader.next::<Challenge>().await?.ok_or(LoginError::Closed)? {
+            Challenge::Prove { nonce, .. } => nonce,
             Challenge::Refused(rejection) => return Err(LoginError::Rejected(rejection)),
         };
         let hmac = prove(&Claim { console_nonce: nonce, node_nonce, session, access });
         writer.send(&Proof { hmac: hmac.clone() }).await?;
-        if version >= CLIENTS_SINCE {
-            writer.send(&purpose).await?;
-        }
+        writer.send(&purpose).await?;
         writer.set_max_bytes(FRAME_BYTES_MAX);
         match reader.next::<Admission>().await?.ok_or(LoginError::Closed)? {
             Admission::Welcome(welcome) => {
@@ -448,8 +445,7 @@ impl Console {
             .expect("the node should send a message in time");
         let message = next.ok().flatten()?;
         match &message {
-            FromNode::State { state, .. } => self.state = Some((**state).clone()),
-            FromNode::StateWith { state, parts, .. } => {
+            FromNode::State { state, parts, .. } => {
                 let mut whole = (**state).clone();
                 apply(&mut whole, parts).expect("the state parts should apply");
                 self.state = Some(whole);
@@ -492,7 +488,7 @@ impl Console {
     pub async fn next_state(&mut self) -> NodeState {
         while !matches!(
             self.receive().await.expect("the connection should stay open"),
-            FromNode::State { .. } | FromNode::StateWith { .. } | FromNode::Change { .. }
+            FromNode::State { .. } | FromNode::Change { .. }
         ) {}
         self.state.clone().expect("a state should have arrived")
     }

@@ -1,8 +1,8 @@
 //! A scripted node that sends consoles whatever a test specifies, over loopback TCP.
 
 use raft_tui::server::control::protocol::{
-    Admission, CLIENTS_SINCE, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode,
-    HELLO_BYTES_MAX, Hello, Member, NodeState, Proof, Purpose, SubscriptionLevel, VERSIONS, Welcome,
+    Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
+    Member, NodeState, Proof, Purpose, SubscriptionLevel, VERSIONS, Welcome,
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -46,22 +46,15 @@ impl ScriptedNode {
 
     /// Accepts the next connection and completes the handshake.
     pub async fn accept(&mut self, welcome: &Welcome) -> ConsoleConnection {
-        self.accept_as(VERSIONS.1, welcome).await
-    }
-
-    /// Like `accept`, but acts as a node whose newest protocol version is `version`.
-    pub async fn accept_as(&mut self, version: u16, welcome: &Welcome) -> ConsoleConnection {
         let (mut console, _) = self.accept_hello().await;
-        let challenge = Challenge::Prove { version, nonce: [7; 32], proof_wanted: false };
+        let challenge = Challenge::Prove { version: VERSIONS.1, nonce: [7; 32], proof_wanted: false };
         console.writer.send(&challenge).await.expect("the message should be sent");
         let _: Proof = with_timeout(console.reader.next())
             .await
             .expect("the frame should be valid")
             .expect("the console should send a proof");
-        if version >= CLIENTS_SINCE {
-            let purpose = with_timeout(console.reader.next::<Purpose>()).await;
-            purpose.expect("the frame should be valid").expect("the console should send its purpose");
-        }
+        let purpose = with_timeout(console.reader.next::<Purpose>()).await;
+        purpose.expect("the frame should be valid").expect("the console should send its purpose");
         console.send_welcome(welcome).await;
         console
     }

@@ -1,7 +1,6 @@
 //! Limits the authenticated connections of a control port.
 //!
 //! Clients and consoles are counted separately, so that no number of clients locks out an operator.
-//! Programs of older releases do not say which they are, so they form a third group.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +17,7 @@ const RESERVED_FILES: u64 = 512;
 pub(super) struct Capacity {
     /// The process's limit on open files, if it has one.
     open_files: Option<u64>,
-    connected: BTreeMap<Option<Purpose>, usize>,
+    connected: BTreeMap<Purpose, usize>,
 }
 
 impl Capacity {
@@ -41,13 +40,13 @@ impl Capacity {
         }
     }
 
-    fn count(&self, purpose: Option<Purpose>) -> usize {
+    fn count(&self, purpose: Purpose) -> usize {
         self.connected.get(&purpose).copied().unwrap_or(0)
     }
 
     /// Fails if there is no room for another connection with this purpose.
-    pub(super) fn check(&self, purpose: Option<Purpose>) -> Result<(), Rejection> {
-        if purpose != Some(Purpose::Client) {
+    pub(super) fn check(&self, purpose: Purpose) -> Result<(), Rejection> {
+        if purpose != Purpose::Client {
             return if self.count(purpose) < CONSOLES_MAX { Ok(()) } else { Err(Rejection::Full) };
         }
         if self.count(purpose) < self.clients_max() {
@@ -57,16 +56,16 @@ impl Capacity {
         Err(self.client_rejection())
     }
 
-    pub(super) fn add(&mut self, purpose: Option<Purpose>) {
+    pub(super) fn add(&mut self, purpose: Purpose) {
         *self.connected.entry(purpose).or_default() += 1;
     }
 
-    pub(super) fn remove(&mut self, purpose: Option<Purpose>) {
+    pub(super) fn remove(&mut self, purpose: Purpose) {
         *self.connected.entry(purpose).or_default() -= 1;
     }
 
     pub(super) fn consoles(&self) -> usize {
-        self.count(Some(Purpose::Console)) + self.count(None)
+        self.count(Purpose::Console)
     }
 }
 
@@ -74,7 +73,7 @@ impl Capacity {
 mod tests {
     use super::*;
 
-    fn fill(capacity: &mut Capacity, purpose: Option<Purpose>) -> Rejection {
+    fn fill(capacity: &mut Capacity, purpose: Purpose) -> Rejection {
         loop {
             if let Err(rejection) = capacity.check(purpose) {
                 return rejection;
@@ -91,18 +90,17 @@ mod tests {
             (Some(1_024), Rejection::TooFewFiles { limit: 512, files: 1_024 }),
             (Some(256), Rejection::TooFewFiles { limit: 32, files: 256 }),
         ] {
-            assert_eq!(fill(&mut Capacity::new(files), Some(Purpose::Client)), rejection);
+            assert_eq!(fill(&mut Capacity::new(files), Purpose::Client), rejection);
         }
     }
 
     #[test]
-    fn neither_new_nor_old_clients_lock_out_a_console() {
+    fn clients_do_not_lock_out_a_console() {
         let mut capacity = Capacity::new(None);
-        fill(&mut capacity, Some(Purpose::Client));
-        assert_eq!(fill(&mut capacity, None), Rejection::Full);
-        assert_eq!(capacity.check(Some(Purpose::Console)), Ok(()));
+        fill(&mut capacity, Purpose::Client);
+        assert_eq!(capacity.check(Purpose::Console), Ok(()));
 
-        capacity.remove(Some(Purpose::Client));
-        assert_eq!(capacity.check(Some(Purpose::Client)), Ok(()));
+        capacity.remove(Purpose::Client);
+        assert_eq!(capacity.check(Purpose::Client), Ok(()));
     }
 }

@@ -23,16 +23,10 @@ use super::routing::Routing;
 use super::state::ServerState;
 use crate::model::FailureReason;
 use crate::model::event::ClusterEvent;
-use crate::model::native_report::NodeEnvironment;
 use crate::node::ClientOutcome;
 use crate::server::control::pings;
-use crate::server::control::protocol::{
-    ALARM_KINDS_SINCE, ControlReply, DELAYS_SINCE, ENVIRONMENT_SINCE, FromConsole, FromNode, NodeState, SENT_SINCE,
-    SubscriptionLevel,
-};
-use crate::server::control::state_parts::{
-    ALARM_KINDS_PART, DELAYS_PART, FIRST_EXTENSION_PART, PARTS, SENT_PART, changes,
-};
+use crate::server::control::protocol::{ControlReply, FromConsole, FromNode, NodeState, SubscriptionLevel};
+use crate::server::control::state_parts::{FIRST_EXTENSION_PART, PARTS, changes};
 use crate::server::control::traffic::Traffic;
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 
@@ -70,7 +64,7 @@ pub(super) async fn serve(
     tokio::select! {
         () = revoked(&state, &peer) => tracing::info!(who = %peer.name, "disconnected a console whose token was revoked"),
         () = read_loop(&state, &peer, traffic, reader, &outbox) => {}
-        result = write_loop(&state, peer.version, traffic, writer, outbox_rx, &outbox) => {
+        result = write_loop(&state, traffic, writer, outbox_rx, &outbox) => {
             if let Err(error) = result {
                 tracing::debug!(from = %peer.address, %error, "cannot write to a console");
             }
@@ -126,8 +120,6 @@ async fn read_loop(
 
 /// A console's subscription to the node's state and events, and the last state sent to it.
 struct Subscription {
-    /// The negotiated protocol version.
-    version: u16,
     /// The time between two states, or `None` if only `routing` triggers them.
     interval: Option<Duration>,
     next: Option<Instant>,
@@ -150,14 +142,12 @@ type ReceivedEvent = Result<Arc<ClusterEvent>, RecvError>;
 
 async fn write_loop(
     state: &Arc<ServerState>,
-    version: u16,
     traffic: &Traffic,
     mut writer: FrameWriter,
     mut outbox_rx: mpsc::UnboundedReceiver<OutboxItem>,
     outbox: &Outbox,
 ) -> Result<(), FrameError> {
     let mut subscription = Subscription {
-        version,
         interval: None,
         routing: None,
         next: None,
@@ -326,20 +316,13 @@ impl Subscription {
 
     /// Sends the newest state: in full the first time, and as a delta afterwards.
     async fn send_state(&mut self, server: &ServerState, writer: &mut FrameWriter) -> Result<(), FrameError> {
-        let mut state = server.node_state().with_alarm_kinds_of(self.version);
+        let state = server.node_state();
         if self.routing.is_some() {
             // This state may be newer than the one that was watched. If the node then changed back,
             // the client would never learn of it.
             server.update_routing(&state);
         }
-        if self.version < ENVIRONMENT_SINCE {
-            state = Arc::new(NodeState { environment: NodeEnvironment::default(), ..(*state).clone() });
-        }
         let mut parts = changes(self.last.as_deref(), &state)?;
-        let is_whole = self.last.is_none() || parts.len() == usize::from(PARTS);
-        parts.retain(|(part, _)| *part < ALARM_KINDS_PART || self.version >= ALARM_KINDS_SINCE);
-        parts.retain(|(part, _)| *part < DELAYS_PART || self.version >= DELAYS_SINCE);
-        parts.retain(|(part, _)| *part < SENT_PART || self.version >= SENT_SINCE);
         // Schedule from now, so that a slow console gets one update instead of a backlog.
         self.next = self.interval.map(|interval| Instant::now() + interval);
         if parts.is_empty() {
@@ -347,14 +330,9 @@ impl Subscription {
         }
         self.number += 1;
         let number = self.number;
-        let message = if is_whole {
-            let state = Box::new((*state).clone());
-            if self.version < ENVIRONMENT_SINCE {
-                FromNode::State { number, state }
-            } else {
-                let parts = parts.into_iter().filter(|(part, _)| *part >= FIRST_EXTENSION_PART).collect();
-                FromNode::StateWith { number, state, parts }
-            }
+        let message = if parts.len() == usize::from(PARTS) {
+            parts.retain(|(part, _)| *part >= FIRST_EXTENSION_PART);
+            FromNode::State { number, state: Box::new((*state).clone()), parts }
         } else {
             FromNode::Change { number, parts }
         };

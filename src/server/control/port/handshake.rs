@@ -14,8 +14,8 @@ use super::state::{ServerState, SessionGuard};
 use crate::model::operation::Access;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::protocol::{
-    Admission, CLIENTS_SINCE, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, OTHER_USER_SINCE, Proof,
-    Purpose, Rejection, VERSIONS, Welcome,
+    Admission, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, OTHER_USER_SINCE, Proof, Purpose, Rejection,
+    VERSIONS, Welcome,
 };
 use crate::server::control::tokens::{Claim, Holder, is_valid_name, random_bytes};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
@@ -30,8 +30,6 @@ pub(super) struct Peer {
     pub(super) access: Access,
     /// The token that the console authenticated with, if any.
     pub(super) holder: Option<Holder>,
-    /// The negotiated protocol version.
-    pub(super) version: u16,
     pub(super) is_client: bool,
     pub(super) _guard: SessionGuard,
 }
@@ -73,9 +71,9 @@ pub(super) async fn accept(
     let proof_wanted = wants_proof(state, &hello);
     writer.send(&Challenge::Prove { version, nonce: claim.node_nonce, proof_wanted }).await.ok()?;
     let proof = timeout(HANDSHAKE_TIMEOUT, reader.next::<Proof>()).await.ok()?.ok()??;
-    let purpose = if version >= CLIENTS_SINCE { Some(reader.next::<Purpose>().await.ok()??) } else { None };
+    let purpose = reader.next::<Purpose>().await.ok()??;
     let is_allowed = check_user(state, version, listener, from).await;
-    match is_allowed.and_then(|()| authenticate(state, &hello, version, &claim, &proof, purpose, from)) {
+    match is_allowed.and_then(|()| authenticate(state, &hello, &claim, &proof, purpose, from)) {
         Ok((peer, welcome)) => {
             writer.set_max_bytes(FRAME_BYTES_MAX);
             writer.send(&Admission::Welcome(Box::new(welcome))).await.ok()?;
@@ -120,10 +118,9 @@ fn wants_proof(state: &ServerState, hello: &Hello) -> bool {
 fn authenticate(
     state: &Arc<ServerState>,
     hello: &Hello,
-    version: u16,
     claim: &Claim,
     proof: &Proof,
-    purpose: Option<Purpose>,
+    purpose: Purpose,
     address: SocketAddr,
 ) -> Result<(Peer, Welcome), Rejection> {
     let holder = match &state.spec.tokens {
@@ -142,8 +139,7 @@ fn authenticate(
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
     let name = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
     let guard = state.join_session(hello.session, verified_name.as_deref(), hello.access, purpose)?;
-    let is_client = purpose == Some(Purpose::Client);
-    let peer =
-        Peer { name, address, session: hello.session, access: hello.access, holder, version, is_client, _guard: guard };
+    let is_client = purpose == Purpose::Client;
+    let peer = Peer { name, address, session: hello.session, access: hello.access, holder, is_client, _guard: guard };
     Ok((peer, welcome))
 }

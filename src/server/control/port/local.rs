@@ -20,7 +20,7 @@ use crate::node::ClientOutcome;
 use crate::raft::{Role, Term};
 use crate::server::control::client::NodeEvent;
 use crate::server::control::protocol::{
-    ControlReply, ControlRequest, NodeState, Precondition, Purpose, Rejection, SubscriptionLevel, VERSIONS, Welcome,
+    ControlReply, ControlRequest, NodeState, Precondition, Purpose, Rejection, SubscriptionLevel, Welcome,
 };
 use crate::util::sync::lock;
 
@@ -39,14 +39,13 @@ impl LocalConsole {
     /// Creates a console for the given session.
     pub(crate) fn new(server: Arc<ServerState>, session: u128, name: &str) -> Result<Self, Rejection> {
         let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let guard = server.join_session(session, None, Access::Chaos, Some(Purpose::Console))?;
+        let guard = server.join_session(session, None, Access::Chaos, Purpose::Console)?;
         let peer = Peer {
             name: name.to_owned(),
             address: from,
             session,
             access: Access::Chaos,
             holder: None,
-            version: VERSIONS.1,
             is_client: false,
             _guard: guard,
         };

@@ -115,7 +115,7 @@ pub struct ServerState {
 pub(super) struct SessionGuard {
     state: Arc<ServerState>,
     session: u128,
-    purpose: Option<Purpose>,
+    purpose: Purpose,
 }
 
 impl Drop for SessionGuard {
@@ -178,12 +178,12 @@ impl ServerState {
         session: u128,
         verified_name: Option<&str>,
         access: Access,
-        purpose: Option<Purpose>,
+        purpose: Purpose,
     ) -> Result<SessionGuard, Rejection> {
         let now_ms = self.now_ms();
         let mut inner = self.lock();
         if let Err(rejection) = inner.capacity.check(purpose) {
-            if purpose == Some(Purpose::Client) {
+            if purpose == Purpose::Client {
                 self.spec.events.record_refused_client(rejection);
             }
             return Err(rejection);
