@@ -98,8 +98,6 @@ pub enum Property {
     Members,
     /// A session command takes effect once, however often it is sent, and its reply never changes.
     ExactlyOnce,
-    /// Every member runs a release that can read every entry in the log.
-    Versions,
     /// A node votes, campaigns, changes its term and steps down only when the protocol says so.
     Protocol,
     /// A majority confirms each read and each leader lease. A voter that has confirmed a lease does
@@ -136,7 +134,6 @@ impl Property {
             Self::Detection => "damage is noticed",
             Self::Members => "members",
             Self::ExactlyOnce => "exactly once",
-            Self::Versions => "every member reads the log",
             Self::Protocol => "protocol rules",
             Self::Confirmation => "confirmed reads and leases",
             Self::Answers => "true answers",

@@ -29,7 +29,7 @@ const SPECIALIST_FLAGS: &[(&str, &str)] = &[
     ("preset", "tls-skip-verify creds kube-context group"),
     ("sync-warning", "seen-warning seen-critical certificate-warning sync-warning disk-warning clock-warning"),
     ("shrink", "events shrink mutants only-faults clients operations trace-messages"),
-    ("listen", "id-map pace link-delay wire-version seed trace trace-messages"),
+    ("listen", "id-map pace link-delay seed trace trace-messages"),
     ("layout", "color columns no-motion no-mouse clipboard fault-ttl mask-values"),
 ];
 
@@ -40,7 +40,7 @@ const TOPICS: &[(&str, &str, &str)] = &[
     ("listen", "Cluster", "id id-map cluster listen control advertise-control peers join bootstrap bootstrap-once"),
     ("listen", "Security", "token-file tls-ca tls-cert tls-key insecure-i-know chaos enable-chaos"),
     ("memory", "Cluster", "nodes processes keep engine program data-dir memory"),
-    ("heartbeat", "Raft", "pace election-timeout heartbeat lease-reads snapshot-entries link-delay wire-version seed"),
+    ("heartbeat", "Raft", "pace election-timeout heartbeat lease-reads snapshot-entries link-delay seed"),
     ("simulated", "New cluster", "nodes processes simulated engine program seed"),
     (
         "expect",

@@ -31,12 +31,8 @@ pub struct ClusterAdmin {
 fn validate_address(peer_address: impl Into<String>) -> Result<String, OperationError> {
     let address = peer_address.into();
     address::check(&address, Purpose::Advertise)
-        .map_err(|error| refused(&Failure::new(ErrorKind::InvalidInput, error.to_string())))?;
+        .map_err(|error| OperationError::Refused(Failure::new(ErrorKind::InvalidInput, error.to_string())))?;
     Ok(address)
-}
-
-fn refused(failure: &Failure) -> OperationError {
-    OperationError::Refused(failure.clone())
 }
 
 impl ClusterAdmin {
@@ -44,14 +40,14 @@ impl ClusterAdmin {
         match reply {
             Ok(Answer::Done(_)) => Ok(()),
             Ok(Answer::TimedOut { message }) => Err(OperationError::TimedOut(for_library(&message))),
-            Ok(answer) => Err(refused(&self.client.failure(&answer))),
+            Ok(answer) => Err(OperationError::Refused(self.client.failure(&answer))),
             Err(_) => Err(OperationError::Ended),
         }
     }
 
     async fn request(&self, operation: Operation) -> Result<Reply, OperationError> {
         self.client.session.settled_with_leader(TIMEOUT).await;
-        self.client.arm().await.map_err(|failure| refused(&failure))?;
+        self.client.arm().await.map_err(OperationError::Refused)?;
         Ok(self.client.session.request(operation, None).await)
     }
 
@@ -60,7 +56,9 @@ impl ClusterAdmin {
             && let Some(local) = &self.client.local
         {
             let can_add = local.wait_for(|status| status.id != node.0 || !status.voters.is_empty());
-            tokio::time::timeout(JOIN_GRACE, can_add).await.map_err(|_| refused(&Failure::not_added()))?;
+            tokio::time::timeout(JOIN_GRACE, can_add)
+                .await
+                .map_err(|_| OperationError::Refused(Failure::not_added()))?;
         }
         self.result_of(self.request(Operation::Members(change)).await?)
     }
@@ -132,7 +130,7 @@ impl ClusterAdmin {
         let taken_at_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let saved = backups.save(BackupSpec { file, overwrite: false, via: None, timeout: TIMEOUT, taken_at_s }).await;
         saved.map(drop).map_err(|error| {
-            refused(&match error {
+            OperationError::Refused(match error {
                 BackupError::Exists => Failure::new(
                     ErrorKind::InvalidInput,
                     format!("{} already exists; choose another name", file.display()),

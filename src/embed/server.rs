@@ -21,7 +21,6 @@ use crate::server::{NodeConfig, TlsFiles};
 use crate::storage::{Identity, Storage, StorageError};
 use crate::transport::address::{self, Purpose};
 use crate::transport::in_process::ShortcutNet;
-use crate::transport::tcp::handshake::VERSIONS;
 
 /// A single cluster node that communicates over TCP and stores its log on disk.
 ///
@@ -290,13 +289,6 @@ impl ServerBuilder {
         self
     }
 
-    /// Limits the peer protocol version, and keeps the stored data readable for the previous release, so
-    /// that a rolling upgrade can be rolled back.
-    pub fn wire_version(mut self, version: u16) -> Self {
-        self.config.wire_version = Some(version);
-        self
-    }
-
     /// Serves `/metrics`, `/livez` and `/readyz` on this address (`host:port`).
     #[cfg(feature = "metrics")]
     pub fn metrics(mut self, address: impl Into<String>) -> Self {
@@ -370,9 +362,6 @@ impl ServerBuilder {
         let id = NodeId(self.id.ok_or_else(|| missing("id"))?);
         if !join.is_empty() && (self.config.bootstrap || !peers.is_empty()) {
             return Err(NodeError::Settings("join() cannot be combined with peers() or bootstrap()".to_owned()));
-        }
-        if !(VERSIONS.0..=VERSIONS.1).contains(&self.config.newest_version()) {
-            return Err(NodeError::Settings(format!("wire_version() must be from {} to {}", VERSIONS.0, VERSIONS.1)));
         }
         let micros = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         let timing = self

@@ -67,7 +67,7 @@ pub enum FailureReason {
     Replaced,
     /// The node is starting or stopping.
     NotRunning,
-    /// Some member has not yet announced support for client sessions.
+    /// A leader of release 0.7.0 opens no client session before all members have connected once.
     SessionsUnavailable,
     /// The leader appended the command, but the request timed out before it was committed.
     Unconfirmed,

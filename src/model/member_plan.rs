@@ -152,9 +152,7 @@ impl From<&ChangeRefusal> for Refused {
     fn from(reason: &ChangeRefusal) -> Self {
         let code = match reason {
             ChangeRefusal::UnderWay | ChangeRefusal::Transfer | ChangeRefusal::NotReady => RefusalCode::NotReady,
-            ChangeRefusal::Silent(_) | ChangeRefusal::Behind { .. } | ChangeRefusal::Unread(_) => {
-                RefusalCode::Unreachable
-            }
+            ChangeRefusal::Silent(_) | ChangeRefusal::Behind { .. } => RefusalCode::Unreachable,
             ChangeRefusal::Changed { .. } => RefusalCode::Changed,
             ChangeRefusal::NotAMember(_) => RefusalCode::UnknownNode,
             ChangeRefusal::Nothing

@@ -117,8 +117,6 @@ pub(crate) struct NodeSpec {
     pub dropped: Arc<AtomicU64>,
     /// Receives the node's trace.
     pub trace: Option<NodeSink>,
-    /// Returns the log format version that each connected member can read.
-    pub versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
     /// Returns whether a connection to or from a peer is open.
     pub is_connected: Box<dyn Fn(NodeId) -> bool + Send>,
     /// Returns the most memory that the node may use. Called on each tick.
@@ -213,7 +211,6 @@ async fn run_node<A: Responder>(
         disk_watch: DiskWatch::new(Instant::now()),
         slow_write_reported_at: None,
         snapshot_damaged: None,
-        versions: spec.versions,
         is_connected: spec.is_connected,
         memory_limit: spec.memory_limit,
     };
@@ -285,7 +282,6 @@ struct Driver<A> {
     slow_write_reported_at: Option<Instant>,
     /// The last snapshot whose file was found damaged, and the time of the discovery.
     snapshot_damaged: Option<(LogPosition, Instant)>,
-    versions: Box<dyn Fn() -> BTreeMap<NodeId, u16> + Send>,
     is_connected: Box<dyn Fn(NodeId) -> bool + Send>,
     memory_limit: Box<dyn Fn() -> Option<u64> + Send>,
 }
@@ -393,7 +389,7 @@ impl<A: Responder> Driver<A> {
             self.clock.notify_idle_second();
         }
         while let Some(at) = self.ticker.take_skipped(now) {
-            self.turn(at, &mut self.tick().collect())?;
+            self.turn(at, &mut vec![NodeInput::Tick])?;
         }
         if let Some(late) = self.ticker.take_due(now) {
             let late = self.clock.to_real(late);
@@ -403,19 +399,12 @@ impl<A: Responder> Driver<A> {
             self.release_notices();
             self.node.abandon_transfer_if_disconnected(&self.is_connected);
             self.node.set_memory_limit((self.memory_limit)());
-            inputs.extend(self.tick());
+            inputs.push(NodeInput::Tick);
         }
         self.turn(now, inputs)?;
         self.windows.resume(now, self.node.leaders_table_bytes());
         self.execute_verdicts(inputs);
         Ok(())
-    }
-
-    fn tick(&self) -> impl Iterator<Item = NodeInput> + use<A> {
-        // The log format versions that the members support may have changed. If this node needs
-        // them, pass it the current versions before the tick.
-        let versions = self.node.wants_versions().then(|| NodeInput::Versions((self.versions)()));
-        versions.into_iter().chain([NodeInput::Tick])
     }
 
     /// Collects all ready inputs, up to `TURN_INPUTS_MAX`.
@@ -695,7 +684,6 @@ impl<A: Responder> Driver<A> {
         let alarms = self.alarms(made_at);
         self.log_changes(&alarms);
         let sizes = self.node.sizes();
-        let required_version = self.node.required_version();
         let facts = self.node.log_facts(&status);
         let last = status.last.index;
         let (tail, data) = if last <= self.reports_tail_until {
@@ -710,7 +698,6 @@ impl<A: Responder> Driver<A> {
             tail,
             data,
             histograms,
-            required_version,
             notes,
             alarms,
             sizes,

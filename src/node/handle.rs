@@ -83,8 +83,6 @@ pub(crate) struct Report {
     pub data: Option<DataSample>,
     /// Histograms of all latencies since the node started.
     pub(crate) histograms: Histograms,
-    /// The lowest log format version that a peer must support to read this node's log and state.
-    pub required_version: u16,
     /// Messages that describe what the store repaired when it was opened.
     pub notes: Arc<[String]>,
     /// The active alarms about the disk and the state machine.

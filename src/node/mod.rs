@@ -35,7 +35,7 @@ mod waiting;
 #[doc(hidden)]
 pub mod writer;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
 
@@ -48,8 +48,8 @@ use crate::model::request::Nudge;
 pub use crate::model::{ClientOutcome, FailureReason};
 use crate::raft::{
     Batch, Cause, ChangeMembers, ChunkRequest, Digest, Effects, Entry, EntryKind, Envelope, Event, EventKind, Index,
-    Input, LogPosition, MemberChange, Message, NodeId, Outcome, OutgoingMessage, Persist, Proposal, Raft,
-    SESSIONS_SINCE, SnapshotMeta, SnapshotRequest, Status, SyncPoint, TICK_US, Ticket, TransferError,
+    Input, LogPosition, MemberChange, Message, NodeId, Outcome, OutgoingMessage, Persist, Proposal, Raft, SnapshotMeta,
+    SnapshotRequest, Status, SyncPoint, TICK_US, Ticket, TransferError,
 };
 use crate::storage::Snapshots;
 use crate::util::mutants::mutant;
@@ -126,8 +126,6 @@ pub enum NodeInput {
         /// The new leader, or `None` to pick the most up-to-date voter.
         to: Option<NodeId>,
     },
-    /// The log format version that each connected member can read.
-    Versions(BTreeMap<NodeId, u16>),
     /// The state machine has returned from its background thread, with its results.
     Worked(Box<Applier>),
     /// This write, and all before it, are durable.
@@ -152,11 +150,6 @@ pub enum NodeInput {
     },
     /// One of this node's snapshot files is damaged or missing.
     SnapshotDamaged(LogPosition),
-}
-
-/// Returns the lowest log format version that a node must support to read `state`.
-fn state_version(state: &ReplicatedState) -> u16 {
-    if state.sessions().is_empty() { 1 } else { SESSIONS_SINCE }
 }
 
 /// An action or notification that a node passes to its driver.
@@ -272,8 +265,7 @@ impl Node {
     /// Creates a node. `state` must match the snapshot that `raft` was created with, or be empty if
     /// there is no snapshot.
     #[must_use]
-    pub fn new(mut raft: Raft, state: ReplicatedState, client_timeout_ticks: u64) -> Self {
-        raft.has_version(state_version(&state));
+    pub fn new(raft: Raft, state: ReplicatedState, client_timeout_ticks: u64) -> Self {
         let mut node = Self {
             commands: state.machine().commands(),
             early_reads: Vec::new(),
@@ -351,18 +343,6 @@ impl Node {
     /// client is waiting.
     pub(crate) fn idle_ticks(&self) -> u64 {
         if self.waiting.len() == 0 { self.raft.idle_ticks() } else { 0 }
-    }
-
-    /// Returns the lowest log format version that a peer must support to read this node's log and
-    /// state.
-    pub(crate) fn required_version(&self) -> u16 {
-        self.raft.present_version()
-    }
-
-    /// Whether the driver should supply the log format version of each member. A leader needs those
-    /// versions to decide whether it can use newer entry types.
-    pub(crate) fn wants_versions(&self) -> bool {
-        self.raft.wants_versions()
     }
 
     /// Makes a leadership transfer fail at the next tick if its target is no longer connected.
@@ -488,14 +468,12 @@ impl Node {
                 emit(NodeOutput::Answer(ticket, ClientOutcome::Value { index, reply: Bytes::new() }));
             }
             NodeInput::Worked(machine) => self.reclaim_machine(now_us, machine, emit),
-            NodeInput::Versions(versions) => self.raft.step(now_us, Input::Versions(versions)),
             NodeInput::Transfer { ticket, to } => self.raft.step(now_us, Input::Transfer { ticket, to }),
             NodeInput::Persisted(point) => self.on_persisted(now_us, point, emit),
             NodeInput::SnapshotWritten(meta) => self.raft.step(now_us, Input::SnapshotTaken(meta)),
             NodeInput::SnapshotPostponed => self.raft.on_snapshot_postponed(),
             NodeInput::Restored { meta, state } => {
                 let last = meta.last.index;
-                self.raft.has_version(state_version(&state));
                 self.machine_generation += 1;
                 self.queries.extend(self.machine.iter_mut().flat_map(|old| old.take_queries()));
                 self.machine = Some(Box::new(Applier::new(state, self.machine_generation, last)));

@@ -175,7 +175,6 @@ impl Tracer {
                 | NodeInput::Nudge(..)
                 | NodeInput::Worked(_)
                 | NodeInput::Transfer { .. }
-                | NodeInput::Versions(_)
                 | NodeInput::SnapshotWritten(_)
                 | NodeInput::Restored { .. }
                 | NodeInput::SnapshotPostponed

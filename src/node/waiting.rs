@@ -87,7 +87,6 @@ impl WaitingClients {
                 ClientOutcome::NotLeader { leader }
             }
             (Outcome::ChangeRefused(refusal), _) => ClientOutcome::NotApplied { reason: refusal.into() },
-            (Outcome::Unread, _) => ClientOutcome::NotApplied { reason: FailureReason::SessionsUnavailable },
             (Outcome::TooLong { bytes }, _) => {
                 let reason = format!("a command of {bytes} bytes is too long; the limit is {COMMAND_BYTES_MAX}");
                 ClientOutcome::NotApplied { reason: reason.into() }

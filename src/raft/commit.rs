@@ -8,7 +8,6 @@
 
 use super::event::EventKind;
 use super::types::Index;
-use super::versions::version_of;
 use super::{Raft, RoleState};
 use crate::util::mutants::mutant;
 
@@ -65,7 +64,6 @@ impl Raft {
         if let Some(last) = batch.last() {
             self.machine.bytes_since_snapshot += batch.iter().map(super::Entry::cost_bytes).sum::<u64>();
             self.dispatched = last.index;
-            self.has_version(version_of(&batch));
             self.effects.apply = batch;
         }
     }

@@ -1,8 +1,8 @@
 //! What nodes tell each other about their room and state machines, and what a leader makes of it.
 //!
 //! Conditions travel beside the protocol's messages, and are only advice. One that is late, lost or
-//! wrong can cost time or a refused command, but never safety. A node of an older release sends
-//! none, and counts as being in good condition.
+//! wrong can cost time or a refused command, but never safety. A node that has sent none counts as
+//! being in good condition.
 
 use std::collections::BTreeMap;
 

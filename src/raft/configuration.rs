@@ -4,9 +4,9 @@
 //! voters change, the configuration is *joint*: every decision needs a majority of the old voters
 //! and a majority of the new voters, so that the two groups can never decide differently.
 //!
-//! A configuration is stored as a log entry. It records its index, the log format version that all
-//! members support, and the highest node ID so far. IDs are never reused, because a new node with
-//! an old ID would not remember that ID's votes and could vote twice in a term.
+//! A configuration is stored as a log entry. It records its index and the highest node ID so far.
+//! IDs are never reused, because a new node with an old ID would not remember that ID's votes and
+//! could vote twice in a term.
 //!
 //! Any two majorities of the same or consecutive configurations overlap.
 
@@ -44,7 +44,8 @@ struct Content {
     last_id: u64,
     /// The peer addresses that have been recorded in the log.
     addresses: BTreeMap<NodeId, String>,
-    /// The highest log format version that all members support, or zero if none is recorded.
+    /// The log version that a leader of release 0.7.0 or earlier has recorded, or zero. Those
+    /// leaders raise it with an entry of its own, and their peers rely on it.
     #[serde(skip)]
     log_version: u16,
     /// The log index at which the members last changed. Set only if this configuration just
@@ -139,13 +140,6 @@ pub enum ChangeRefusal {
     /// The learner to be promoted is not responding.
     #[error("{0} is not responding, so it cannot become a voter")]
     Silent(NodeId),
-    /// A member might not support membership changes. Either it runs an older release, or it is
-    /// disconnected and its release is unknown.
-    #[error(
-        "{0} is not connected, or runs an older version without membership changes: start it, upgrade \
-         it, or remove it first"
-    )]
-    Unread(NodeId),
     /// A learner is catching up too slowly to be promoted.
     #[error("{node} is still behind in catch-up round {rounds}, so it cannot become a voter")]
     Behind {
@@ -236,10 +230,8 @@ impl Configuration {
         self.0.members_since.unwrap_or(self.0.index)
     }
 
-    /// Returns the highest log format version that all members support, or zero if none is
-    /// recorded.
-    #[must_use]
-    pub fn log_version(&self) -> u16 {
+    /// Returns the log version that an earlier release has recorded, or zero.
+    pub(crate) fn log_version(&self) -> u16 {
         self.0.log_version
     }
 
@@ -358,10 +350,10 @@ impl Configuration {
         Self(Arc::new(Content { outgoing: Vec::new(), members_since: None, ..Content::clone(&self.0) }))
     }
 
-    /// Returns a copy with the given log format version. Set `version_only` if the copy's log entry
-    /// will leave the members unchanged.
-    pub(super) fn with_log_version(&self, log_version: u16, version_only: bool) -> Self {
-        let members_since = version_only.then(|| self.members_since());
+    /// Returns the entry with which a leader of an earlier release raises the log version.
+    #[cfg(test)]
+    pub(super) fn with_log_version(&self, log_version: u16) -> Self {
+        let members_since = Some(self.members_since());
         Self(Arc::new(Content { log_version, members_since, ..Content::clone(&self.0) }))
     }
 
@@ -393,7 +385,6 @@ impl Configuration {
     }
 
     /// Returns `true` for a cluster's initial configuration, which is just a list of voters.
-    /// Releases that predate membership changes cannot read any other kind.
     #[must_use]
     pub fn is_first(&self) -> bool {
         let only_voters = self.0.outgoing.is_empty() && self.0.learners.is_empty();
@@ -402,9 +393,8 @@ impl Configuration {
         only_voters && last_id_is_voter && self.0.index == Index::ZERO && is_plain
     }
 
-    /// Returns whether an encoded configuration includes a log format version. Older releases
-    /// cannot decode such a configuration.
-    pub(super) fn is_versioned(encoded: &[u8]) -> bool {
+    /// Returns whether an encoded configuration includes a log format version.
+    pub(crate) fn is_versioned(encoded: &[u8]) -> bool {
         encoded.starts_with(&VERSIONED_BYTES)
     }
 }

@@ -2,8 +2,6 @@
 //!
 //! The core interacts with its environment only through [`Input`] and [`Effects`].
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +13,6 @@ use super::message::{Envelope, SnapshotMeta};
 use super::read::READS_WAITING_MAX;
 use super::transfer::TransferError;
 use super::types::{Digest, Epoch, HardState, Index, LogPosition, NodeId, SyncPoint, Ticket, Ticks};
-use super::versions::VERSION;
 
 /// The maximum number of times that the election timeout range doubles. With the default options,
 /// this caps the timeout at 5 s.
@@ -49,12 +46,6 @@ pub struct Options {
     /// Enables lease reads (thesis 6.4.1). A restarted node then refuses to vote for one minimum
     /// election timeout, because a leader's lease may still be valid.
     pub leases: bool,
-    /// The highest log format version that this node can read. It is [`VERSION`], unless it was
-    /// lowered to keep a rollback possible.
-    pub reads: u16,
-    /// The highest log format version that all initial members are known to support. Nodes that are
-    /// started separately begin at version 1, and negotiate a higher version after connecting.
-    pub log_version: u16,
     /// Maximum clock drift between members, in thousandths. Leases are shortened accordingly.
     pub clock_drift_permille: u32,
     /// Maximum number of entries per `AppendEntries`.
@@ -103,8 +94,6 @@ impl Options {
             pre_vote: true,
             check_quorum: true,
             leases: false,
-            reads: VERSION,
-            log_version: VERSION,
             clock_drift_permille: 200,
             append_entries_max: 256,
             append_bytes_max: 1 << 20,
@@ -267,8 +256,6 @@ pub enum Input {
         /// The target node, or `None` to let the leader choose.
         to: Option<NodeId>,
     },
-    /// The highest log format version that each connected peer supports. Only the leader uses this.
-    Versions(BTreeMap<NodeId, u16>),
     /// The given write and all earlier writes are durable.
     Persisted(SyncPoint),
     /// The state machine has applied entries. Lists each entry's index and the resulting state
@@ -371,9 +358,6 @@ pub enum Outcome {
     },
     /// The membership change was rejected.
     ChangeRefused(ChangeRefusal),
-    /// The entry was not appended, because some members might run a release that cannot read its
-    /// `EntryKind`.
-    Unread,
     /// The command was not appended because it exceeds 4 MiB.
     TooLong {
         /// The command's length in bytes.

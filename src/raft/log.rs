@@ -23,7 +23,6 @@ use super::entry::{Entry, EntryKind};
 use super::interface::Base;
 use super::status::TermRun;
 use super::types::{Digest, Index, LogPosition, Term};
-use super::versions::version_of;
 use crate::util::mutants::mutant;
 
 /// Compacted entries are freed gradually. Each compaction and each tick frees this many, rounded up
@@ -121,11 +120,6 @@ impl Log {
 
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
-    }
-
-    /// Returns the minimum log format version required to read the entries in memory.
-    pub(super) fn version(&self) -> u16 {
-        version_of(self.entries_from(Index::ZERO))
     }
 
     /// Returns the total size of the entries after `after`, up to and including `last`.

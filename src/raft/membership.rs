@@ -137,7 +137,6 @@ impl Raft {
     }
 
     pub(super) fn on_entries_truncated(&mut self, from: Index) {
-        self.recompute_required_version();
         if self.members.truncate(from) {
             self.emit(EventKind::MembersChanged { configuration: self.members.current().clone() });
             self.on_members_changed();
@@ -292,16 +291,12 @@ impl Raft {
             ChangeRefusal::NotReady
         } else if self.transfer.is_some() {
             ChangeRefusal::Transfer
-        } else if current.index() > self.commit && current.members_since() < current.index() {
-            // The uncommitted configuration is a log format upgrade, not a membership change. Tell
-            // the caller to retry.
-            ChangeRefusal::NotReady
         } else if mutant!("overlapping_config_changes", current.index() > self.commit, false)
             || mutant!("change_during_promotion", is_promoting, false)
         {
             ChangeRefusal::UnderWay
         } else {
-            match current.changed(changes).and_then(|next| self.ensure_readable(next)) {
+            match current.changed(changes) {
                 Ok(next) => return Ok(next),
                 Err(refusal) => refusal,
             }

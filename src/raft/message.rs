@@ -88,7 +88,6 @@ pub enum Message {
         index: Index,
     },
     /// Notifies a restarted follower that it has lost acknowledged entries. There is no reply.
-    /// Requires peer protocol version 2.
     LostEntries {
         /// The last index that the follower had acknowledged.
         had: Index,
@@ -96,20 +95,19 @@ pub enum Message {
         your_epoch: Epoch,
     },
     /// Asks the target of a leadership transfer to campaign immediately (thesis 3.10). There is no
-    /// reply. Requires peer protocol version 3.
+    /// reply.
     TimeoutNow {
         /// The last entry of the leader's log. The leader appends nothing during a leadership
         /// transfer.
         last: LogPosition,
     },
     /// A [`Message::RequestVote`] for a leadership transfer, which voters may grant even while in
-    /// contact with the leader (thesis 3.10, 4.2.3). Requires peer protocol version 3.
+    /// contact with the leader (thesis 3.10, 4.2.3).
     TransferVote {
         /// The last entry of the candidate's log.
         last: LogPosition,
     },
-    /// Notifies a candidate that it was removed from the cluster. There is no reply. Requires peer
-    /// protocol version 3.
+    /// Notifies a candidate that it was removed from the cluster. There is no reply.
     Removed {
         /// The index of a committed configuration that excludes the receiver.
         index: Index,
@@ -178,7 +176,6 @@ pub enum AppendOutcome {
     /// the follower is installing a snapshot, or its disk or state machine can take no more.
     NotChecked,
     /// Like [`Self::Accepted`], but the follower's state machine differs from the leader's.
-    /// Requires peer protocol version 2.
     Disputed {
         /// The last matching index, which never exceeds the last index of the request.
         match_index: Index,
@@ -257,7 +254,7 @@ pub enum SnapshotOutcome {
         /// The last index of the snapshot, or the follower's commit index if that is higher.
         match_index: Index,
     },
-    /// The received snapshot failed its checksum. Requires peer protocol version 2.
+    /// The received snapshot failed its checksum.
     Corrupt,
 }
 
@@ -437,49 +434,6 @@ impl fmt::Display for Message {
             Self::TransferVote { last } => write!(f, "TransferVote last={last}"),
             Self::Removed { index } => write!(f, "Removed by={index}"),
         }
-    }
-}
-
-impl Message {
-    /// Returns the minimum peer protocol version required to decode this message.
-    fn needed_version(&self) -> u16 {
-        match self {
-            // A leader appends only entries that all members can read (see `versions.rs`), so
-            // entries never need converting for an older peer.
-            Self::AppendEntries(append) => append.entries.iter().map(Entry::version).max().unwrap_or(1),
-            Self::InstallSnapshot(install) => install.meta.configuration.version(),
-            Self::TimeoutNow { .. } | Self::TransferVote { .. } | Self::Removed { .. } => 3,
-            Self::AppendEntriesReply(AppendEntriesReply { outcome: AppendOutcome::Disputed { .. }, .. })
-            | Self::InstallSnapshotReply(InstallSnapshotReply { outcome: SnapshotOutcome::Corrupt, .. })
-            | Self::LostEntries { .. } => 2,
-            Self::PreVote { .. }
-            | Self::PreVoteReply { .. }
-            | Self::RequestVote { .. }
-            | Self::RequestVoteReply { .. }
-            | Self::AppendEntriesReply(_)
-            | Self::InstallSnapshotReply(_)
-            | Self::ReadIndex { .. }
-            | Self::ReadIndexReply { .. } => 1,
-        }
-    }
-
-    /// Converts this message to an older peer protocol `version`. Returns `None` if that version
-    /// has no equivalent.
-    #[must_use]
-    pub fn for_version(mut self, version: u16) -> Option<Self> {
-        if version >= self.needed_version() {
-            return Some(self);
-        }
-        if let Self::TransferVote { last } = self {
-            return Some(Self::RequestVote { last });
-        }
-        if let Self::AppendEntriesReply(AppendEntriesReply { outcome, .. }) = &mut self
-            && let AppendOutcome::Disputed { match_index, .. } = *outcome
-        {
-            *outcome = AppendOutcome::Accepted { match_index };
-            return Some(self);
-        }
-        None
     }
 }
 

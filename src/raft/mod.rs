@@ -151,7 +151,6 @@ pub mod status;
 pub(crate) mod tests;
 mod transfer;
 pub mod types;
-mod versions;
 
 pub use batch::Batch;
 pub(crate) use chunks::BodyHash;
@@ -172,13 +171,14 @@ pub use read::READS_WAITING_MAX;
 #[doc(hidden)]
 pub use remembered::Remembered;
 pub(crate) use space::{Room, SpaceStatus};
+#[doc(hidden)]
+pub use status::LogVersion;
 pub use status::{PeerStatus, Role, Status, TermRun};
 pub use transfer::TransferError;
 pub use types::{
     Digest, Epoch, HardState, Incarnation, Index, LogPosition, NodeId, SyncPoint, TICK_US, Term, Ticket, Ticks,
     format_node_ids,
 };
-pub use versions::{LOG_VERSION_SINCE, LogVersion, MEMBERS_SINCE, SESSIONS_SINCE, VERSION};
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -255,7 +255,6 @@ pub struct Raft {
     quarantine: quarantine::Quarantine,
     divergence: Option<divergence::Divergence>,
     transfer: Option<transfer::Transfer>,
-    versions: versions::Versions,
     space: space::Space,
     memory: memory::Memory,
     backlog: backlog::BacklogState,
@@ -333,7 +332,6 @@ impl Raft {
             snapshot.as_ref(),
             mutant!("restart_ignores_logged_config", &entries, &[]),
         );
-        let versions = versions::Versions::recovered(&entries, snapshot.as_ref());
         let mut log = Log::recovered(base, entries);
         let mut commit = Index::ZERO;
         if let Some(meta) = &snapshot {
@@ -383,7 +381,6 @@ impl Raft {
             quarantine,
             divergence: None,
             transfer: None,
-            versions,
             space: space::Space::default(),
             memory: memory::Memory::default(),
             backlog: backlog::BacklogState::default(),
@@ -443,7 +440,6 @@ impl Raft {
             Input::Propose(proposal) => self.on_propose(proposal),
             Input::ChangeMembers(request) => self.on_change_members(request),
             Input::Transfer { ticket, to } => self.on_transfer(ticket, to),
-            Input::Versions(versions) => self.on_versions(versions),
             Input::Read(ticket) => self.on_read(ticket),
             Input::LeaseRead(ticket) => self.on_lease_read(ticket),
             Input::Persisted(point) => self.on_persisted(point),
@@ -630,9 +626,6 @@ impl Raft {
         if mutant!("leaving_leader_appends", !self.members.current().is_voter(self.options.id), false) {
             return self.effects.replies.push((proposal.ticket, Outcome::NotLeader { leader: None }));
         }
-        if !self.may_append(proposal.kind) {
-            return self.effects.replies.push((proposal.ticket, Outcome::Unread));
-        }
         let uncommitted_bytes = leader.uncommitted_bytes + self.machine.unapplied_bytes;
         let unapplied = self.unapplied_entries();
         let is_full = uncommitted_bytes >= self.waiting_bytes_max();
@@ -646,7 +639,7 @@ impl Raft {
 
 fn cause_of(input: &Input) -> Cause {
     match input {
-        Input::Tick | Input::Versions(_) => Cause::Tick,
+        Input::Tick => Cause::Tick,
         Input::Receive(envelope) => {
             Cause::Message { from: envelope.from, number: envelope.number, kind: envelope.message.kind() }
         }

@@ -45,7 +45,6 @@ impl Raft {
         self.check_quorum();
         self.drop_removed_followers();
         self.advance_catch_up();
-        self.raise_log_version();
         let now = self.now;
         let timeout = self.options.election_timeout_ticks;
         let RoleState::Leader(leader) = &mut self.role else { return };
@@ -553,7 +552,6 @@ impl Raft {
             self.on_entries_truncated(first.index);
         }
         self.emit(EventKind::Appended { first, last });
-        self.record_entry_versions(&entries);
         if entries.iter().any(|entry| entry.kind.is_from_client()) {
             self.clock.record_command();
         }

@@ -639,8 +639,6 @@ impl Raft {
         self.commit = last.index;
         self.dispatched = last.index;
         self.applied = last.index;
-        self.recompute_required_version();
-        self.has_version(meta.configuration.version());
         mutant!(
             "install_keeps_config",
             self.members = ConfigurationHistory::recovered(&meta.configuration, Some(&meta), &[])

@@ -6,7 +6,6 @@ use super::configuration::Configuration;
 use super::entry::Entry;
 use super::event::ProgressMode;
 use super::types::{Digest, Epoch, HardState, Index, LogPosition, NodeId, Term, Ticks};
-use super::versions::LogVersion;
 use super::{Progress, Raft, RoleState};
 
 /// The roles of the paper (§5.1), with the pre-candidate of thesis 9.6.
@@ -70,6 +69,21 @@ pub struct PeerStatus {
     pub counted: bool,
 }
 
+/// The kinds of entries that a node uses. Only nodes of earlier releases report other values than
+/// [`Self::CURRENT`], until all their members have connected once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogVersion {
+    /// The version of the newest kind.
+    pub version: u16,
+    /// The member that a leader waits for before it uses newer kinds.
+    pub waits_for: Option<NodeId>,
+}
+
+impl LogVersion {
+    /// Every peer that passes the handshake can read every kind.
+    pub const CURRENT: Self = Self { version: 5, waits_for: None };
+}
+
 /// State of a node's core at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -128,6 +142,7 @@ pub struct Status {
     /// Number of waiting reads.
     pub pending_reads: usize,
     /// The log format version that all members support.
+    #[doc(hidden)]
     pub log_version: LogVersion,
 }
 
@@ -234,7 +249,7 @@ impl Raft {
                 leader.progress.iter().map(|(id, progress)| self.peer_status(*id, progress)).collect()
             }),
             pending_reads: self.pending_reads(),
-            log_version: self.log_version_status(),
+            log_version: LogVersion::CURRENT,
         }
     }
 

@@ -9,9 +9,8 @@ use crate::machine::DefaultMachine;
 use crate::model::Pace;
 use crate::node::driver::MachineFactory;
 use crate::node::tracer::TraceSink;
-use crate::raft::{Configuration, NodeId, Options, TICK_US, Ticks, VERSION};
+use crate::raft::{Configuration, NodeId, Options, TICK_US, Ticks};
 use crate::storage::{Identity, Storage, StorageError};
-use crate::transport::tcp::handshake::VERSIONS;
 use crate::transport::tls::{Tls, TlsError};
 
 /// The default number of applied entries between snapshots.
@@ -82,8 +81,6 @@ pub(crate) struct NodeConfig {
     pub insecure: bool,
     /// The destination of the node's trace, if tracing is enabled.
     pub trace: Option<TraceSink>,
-    /// A limit on the peer protocol version. With one, the stored data also allows a rollback.
-    pub wire_version: Option<u16>,
 }
 
 impl Default for NodeConfig {
@@ -118,17 +115,11 @@ impl Default for NodeConfig {
             tls: None,
             insecure: false,
             trace: None,
-            wire_version: None,
         }
     }
 }
 
 impl NodeConfig {
-    /// Returns the newest peer protocol version that the node may use.
-    pub(crate) fn newest_version(&self) -> u16 {
-        self.wire_version.unwrap_or(VERSIONS.1)
-    }
-
     /// Resolves `bootstrap_once` into either bootstrapping or joining.
     pub(super) fn resolve_bootstrap_once(mut self) -> Self {
         if self.bootstrap_once && self.peers.contains_key(&self.id) {
@@ -141,10 +132,6 @@ impl NodeConfig {
 
     pub(super) fn raft_options(&self, configuration: Configuration) -> Options {
         let options = Options {
-            // `reads` is the newest log format version that this node accepts. `log_version` starts
-            // at 1, because the other members may run an older release.
-            reads: self.newest_version().min(VERSION),
-            log_version: 1,
             snapshot_entries: self.snapshot_entries,
             // Keep some entries, so that a follower that lags slightly does not need the snapshot.
             keep_entries: (self.snapshot_entries / 10).min(self.keep_entries_max),

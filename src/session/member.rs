@@ -214,6 +214,8 @@ pub trait NodeHandle: Send + Sync + 'static {
 pub struct MemberCapabilities {
     /// Whether the member serves writes and reads.
     pub clients: bool,
+    /// Whether writes can go into a client session, which applies a retried one once.
+    pub sessions: bool,
     /// Whether the member accepts administrative requests, such as leadership transfers.
     pub admin: bool,
     /// Whether faults can be injected through the member.
@@ -223,8 +225,8 @@ pub struct MemberCapabilities {
 }
 
 impl MemberCapabilities {
-    pub(crate) const NONE: Self = Self { clients: false, admin: false, faults: false, backups: false };
-    pub(crate) const ALL: Self = Self { clients: true, admin: true, faults: true, backups: true };
+    pub(crate) const NONE: Self = Self { clients: false, sessions: false, admin: false, faults: false, backups: false };
+    pub(crate) const ALL: Self = Self { clients: true, sessions: true, admin: true, faults: true, backups: true };
 }
 
 /// Opens a handle for the member at an address.

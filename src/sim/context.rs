@@ -32,7 +32,7 @@ pub(super) struct ObserverFlags {
     pub(super) is_installed: bool,
     /// Whether planned faults are being skipped while the observer waits for a result.
     pub(super) suspends_faults: bool,
-    /// If set, upgrades are postponed, and a node is not restarted after a disk failure.
+    /// If set, a node is not restarted after a disk failure.
     pub(super) suspends_restarts: bool,
 }
 

@@ -173,8 +173,6 @@ situations! {
     SessionReplaced "a session makes room for another",
     SessionGone "a client hears that its session has expired",
     SessionRestored "sessions are restored from a snapshot",
-    VersionHeldBack "newer kinds of entries wait for a member that runs an older version",
-    VersionRaised "all members read newer kinds of entries",
     TriggeredFault "a fault strikes just after the event that it waited for",
     StrandedWithLearners "a leader is cut off with learners",
     StrandedWhileJoint "a leader is cut off with a part of its voters while they change",
@@ -245,7 +243,6 @@ impl Situation {
             NodeInput::Nudge(..)
             | NodeInput::Tick
             | NodeInput::Receive(_)
-            | NodeInput::Versions(_)
             | NodeInput::Worked(_)
             | NodeInput::Persisted(_)
             | NodeInput::SnapshotWritten(_)

@@ -28,10 +28,6 @@ pub(super) enum SimEvent {
         envelope: Envelope,
         receiver_incarnation: u64,
     },
-    /// Restarts a node with the newest program version.
-    Upgrade {
-        host: usize,
-    },
     /// Injects a planned fault. `involved` is the host whose event triggered the fault, if any.
     Fault {
         fault_index: usize,

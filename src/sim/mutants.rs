@@ -48,7 +48,7 @@ const fn mutant(
 use Property::{
     Answers, Assertion, Bounds, CommitOnQuorum, CommittedImmutable, Confirmation, Detection, Durability,
     ElectionSafety, Evidence, ExactlyOnce, LeaderCompleteness, Linearizability, Liveness, LocalReads, LogMatching,
-    Members, Monotonic, Order, Outcomes, Promise, Protocol, Snapshots, StateMachineSafety, Versions,
+    Members, Monotonic, Order, Outcomes, Promise, Protocol, Snapshots, StateMachineSafety,
 };
 
 /// All mutants that the simulator must find.
@@ -185,12 +185,6 @@ pub(crate) const CATALOG: &[Mutant] = &[
     mutant("M55", "ignore_full_disk", "a full disk is ignored", &[Durability, Assertion, Promise]),
     mutant("M57", "gap_after_truncate", "a crash between truncating and appending leaves a gap", &[Durability, Order]),
     mutant("M58", "mark_ahead_of_log", "the mark runs ahead of the log", &[Durability]),
-    mutant(
-        "M66",
-        "append_unsupported_entry",
-        "a newer kind of entry is appended before all members read it",
-        &[Versions],
-    ),
     mutant(
         "M67",
         "keep_match_after_restart",

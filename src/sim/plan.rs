@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::faults::{FaultKind, PlannedFault, add_burst, draw_faults};
 use crate::machine::sessions::SessionLimits;
 use crate::raft::rng::Rng;
-use crate::raft::{Configuration, FixedLimits, MEMBERS_SINCE, NodeId, Options, SESSIONS_SINCE, TICK_US, VERSION};
+use crate::raft::{Configuration, FixedLimits, NodeId, Options, TICK_US};
 use crate::storage::faults::{DiskRules, TornTail};
 
 /// The classes of faults that a run may have.
@@ -49,7 +49,6 @@ pub(super) enum Stream {
     Leases = 14,
     Sessions = 15,
     Machine = 16,
-    Upgrades = 17,
     DirReplacement = 18,
     Limits = 19,
     MessageFaults = 20,
@@ -124,10 +123,6 @@ pub(crate) struct RunPlan {
     pub apply_us: u64,
     /// Whether old messages may be delivered again after a restart or in a later term.
     pub replays: bool,
-    /// Whether some nodes may start with an older version of the program. Such a node runs the same
-    /// code, but announces a lower format version and receives only messages of that version. It is
-    /// upgraded during the fault phase, and is never downgraded.
-    pub upgrades: bool,
     /// Whether a node may restart on an older copy of its data directory, or on an empty one.
     pub replaces_dir: bool,
     /// Whether the disks are small enough to fill.
@@ -224,7 +219,6 @@ impl RunPlan {
             snapshot_us,
             apply_us: draw_apply_us(&mut root.fork(Stream::Machine as u64)),
             replays: profile != Profile::Quiet && shape.chance(1, 3),
-            upgrades: profile != Profile::Quiet && root.fork(Stream::Upgrades as u64).chance(1, 8),
             replaces_dir: draw_replaces_dir(&mut root.fork(Stream::DirReplacement as u64), profile, nodes, spares),
             fills_disks: matches!(profile, Profile::Disk | Profile::Everything)
                 && root.fork(Stream::Volumes as u64).chance(1, 5),
@@ -264,26 +258,12 @@ impl RunPlan {
             options.election_timeout_ticks += rng.below(10);
             options.heartbeat_ticks -= rng.below(3);
         }
-        self.apply_initial_version(&mut options);
         options
     }
 
     /// Returns a new generator at the start of the given random stream.
     pub(super) fn rng(&self, stream: Stream) -> Rng {
         Rng::new(self.seed).fork(stream as u64)
-    }
-
-    /// Lowers the format versions in a node's options if the node starts with an older version.
-    fn apply_initial_version(&self, options: &mut Options) {
-        if !self.upgrades {
-            return;
-        }
-        let oldest = [1, 1, MEMBERS_SINCE, SESSIONS_SINCE][self.rng(Stream::Upgrades).fork(0).below(4) as usize];
-        options.log_version = oldest;
-        let mut rng = self.rng(Stream::Upgrades).fork(options.id.0);
-        if options.id.0 <= self.nodes && rng.chance(1, 2) {
-            options.reads = oldest + rng.below(u64::from(VERSION - oldest)) as u16;
-        }
     }
 }
 

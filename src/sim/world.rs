@@ -8,9 +8,7 @@ use super::context::Context;
 use super::coverage::{Coverage, Situation};
 use super::driven::{Driver, HostEventKind};
 use super::events::{Action, HostTask, SimEvent};
-use super::faults::{
-    DirReplacement, DiskFault, Nemesis, request_from_stranded_leader, schedule_cpu_stall, schedule_upgrades, upgrade,
-};
+use super::faults::{DirReplacement, DiskFault, Nemesis, request_from_stranded_leader, schedule_cpu_stall};
 use super::healing::Healing;
 use super::host::{Hosts, PlannedCrash, host_index, node_id};
 use super::network::Network;
@@ -175,7 +173,6 @@ impl<'a> World<'a> {
             let at_us = ctx.plan.faults[fault_index].at_us;
             ctx.schedule(at_us, SimEvent::Fault { fault_index, involved: None });
         }
-        schedule_upgrades(ctx, hosts);
         self.local_reads.schedule_next(ctx);
         schedule_cpu_stall(ctx);
         #[cfg(test)]
@@ -241,7 +238,6 @@ impl<'a> World<'a> {
             }
             SimEvent::Heal { heal, generation } => actions.extend(nemesis.heal(ctx, hosts, network, heal, generation)),
             SimEvent::CpuStall => nemesis.stall_cpu(ctx, hosts),
-            SimEvent::Upgrade { host } => actions.extend(upgrade(ctx, hosts, host)),
             SimEvent::RequestFromStranded { host } => {
                 actions.extend(request_from_stranded_leader(ctx, hosts, network, host));
             }
@@ -445,14 +441,13 @@ impl World<'_> {
 
 // Starting and stopping nodes.
 impl World<'_> {
-    /// Starts a node, and tells all running nodes which format versions their peers support.
+    /// Starts a node, whose disk may still be stalled.
     fn start_node(&mut self, host: usize) -> CheckResult {
         self.boot(host)?;
         if self.healing.keeps_disk_stalled(host) {
             self.hosts[host].break_disk(&self.ctx, DiskFault::Stall);
         }
-        let actions = self.hosts.exchange_versions(&mut self.ctx, host);
-        self.perform_all(actions)
+        Ok(())
     }
 
     /// Starts a node from the contents of its disk.

@@ -137,12 +137,6 @@ pub trait Storage: Send {
         None
     }
 
-    /// Keeps the stored data in a form that the previous release can open, converting it if necessary.
-    #[doc(hidden)]
-    fn allow_rollback(&mut self) -> Result<(), StorageError> {
-        Ok(())
-    }
-
     /// Durably clears the quarantine after a leader has restored the lost entries.
     ///
     /// Until this is called, every [`Storage::load`] must report the quarantine again. The call

@@ -51,10 +51,6 @@ impl Storage for Preloaded {
         self.store.committed()
     }
 
-    fn allow_rollback(&mut self) -> Result<(), StorageError> {
-        self.store.allow_rollback()
-    }
-
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         self.store.end_quarantine()
     }

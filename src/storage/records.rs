@@ -14,8 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::StorageError;
 use super::log_shape::LogShape;
 use crate::raft::{
-    Base, Configuration, Digest, Entry, EntryKind, HardState, Index, LOG_VERSION_SINCE, LogPosition, MEMBERS_SINCE,
-    NodeId, SnapshotMeta, Term,
+    Base, Configuration, Digest, Entry, EntryKind, HardState, Index, LogPosition, NodeId, SnapshotMeta, Term,
 };
 use crate::util::codec;
 
@@ -213,7 +212,7 @@ impl<'a> EntryRecord<'a> {
             kind: match entry.kind {
                 EntryKind::NoOp => 0,
                 EntryKind::Command => 1,
-                EntryKind::Configuration if entry.version() >= LOG_VERSION_SINCE => VERSIONED_CONFIGURATION,
+                EntryKind::Configuration if Configuration::is_versioned(&entry.command) => VERSIONED_CONFIGURATION,
                 EntryKind::Configuration => 2,
                 EntryKind::Session => 3,
             },
@@ -275,10 +274,12 @@ pub(super) fn snapshot_to_bytes(meta: &SnapshotMeta) -> Result<Vec<u8>, String> 
         size_bytes: meta.size_bytes,
         checksum: meta.checksum.0,
     };
-    let version = match meta.configuration.version() {
-        ..MEMBERS_SINCE => VERSION,
-        MEMBERS_SINCE..LOG_VERSION_SINCE => VERSION_OF_CHANGED_MEMBERS,
-        LOG_VERSION_SINCE.. => VERSION_OF_LOG_VERSION,
+    let version = if meta.configuration.is_first() {
+        VERSION
+    } else if meta.configuration.log_version() == 0 {
+        VERSION_OF_CHANGED_MEMBERS
+    } else {
+        VERSION_OF_LOG_VERSION
     };
     encode_versioned(version, &record)
 }

@@ -92,10 +92,6 @@ impl<S: Storage> Storage for WithSideRecords<S> {
         Some(self.commit.get())
     }
 
-    fn allow_rollback(&mut self) -> Result<(), StorageError> {
-        self.store.allow_rollback()
-    }
-
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         self.store.end_quarantine()?;
         // A repaired copy votes, so the store that it had replaced must not come back.

@@ -199,11 +199,6 @@ impl SnapshotBodies {
         Ok(())
     }
 
-    /// Returns the latest snapshot and its body, if that is in the database.
-    pub(super) fn in_memory(&self) -> Option<(SnapshotMeta, Bytes)> {
-        lock(&self.in_memory).clone()
-    }
-
     /// Reads a small body into memory, and verifies it.
     pub(super) fn read_whole(&self, meta: &SnapshotMeta) -> Result<Bytes, StorageError> {
         let path = self.path(meta.last);

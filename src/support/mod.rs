@@ -25,6 +25,7 @@ pub(crate) mod second_machine;
 #[path = "../../tests/it/support/session.rs"]
 pub(crate) mod session;
 pub(crate) mod slow_link;
+mod snapshot_forms;
 #[path = "../../tests/it/support/trace_checker.rs"]
 pub(crate) mod trace_checker;
 pub(crate) mod turmoil_net;

@@ -172,33 +172,3 @@ pub(super) fn check_removed(cluster: &ClusterModel, id: NodeId) -> CheckResult {
     }
     violation(Property::Members, || format!("{id} is treated as removed, but the committed members are `{members}`"))
 }
-
-/// Checks that every member can read every log entry, in a cluster of mixed releases. A member need
-/// not be able to read the entry that removes it.
-///
-/// `log_versions` covers the nodes that run an older release. It holds the newest entry version
-/// that each supports.
-pub(super) fn check_entry_versions(
-    cluster: &ClusterModel,
-    log_versions: &BTreeMap<NodeId, u16>,
-    id: NodeId,
-    entries: &[Entry],
-) -> CheckResult {
-    if log_versions.is_empty() {
-        return Ok(());
-    }
-    for entry in entries.iter().filter(|entry| entry.version() > 1) {
-        let members = cluster.members_at(&cluster.node(id).log, entry.index).after_joint();
-        let cannot_read = |node: &NodeId| log_versions.get(node).is_some_and(|supported| *supported < entry.version());
-        if let Some(node) = members.members().into_iter().find(cannot_read) {
-            return violation(Property::Versions, || {
-                let position = entry.position();
-                let version = entry.version();
-                format!(
-                    "{id} writes entry {position}, which requires version {version}, but {node} does not support it"
-                )
-            });
-        }
-    }
-    Ok(())
-}

@@ -52,8 +52,6 @@ pub(crate) struct Checker {
     /// Whether the run may lose more disks than the cluster tolerates, in which case acknowledged
     /// writes may be lost too.
     allows_data_loss: bool,
-    /// The newest log entry version that each node supports, for nodes that run an older release.
-    log_versions: BTreeMap<NodeId, u16>,
     /// How far clocks were moved forward in total.
     skipped_us: u64,
 }
@@ -83,7 +81,6 @@ impl Checker {
             operations: OperationChecker::default(),
             restarted_peers: Vec::new(),
             allows_data_loss,
-            log_versions: BTreeMap::new(),
             skipped_us: 0,
         }
     }
@@ -241,11 +238,6 @@ impl Checker {
         Ok(())
     }
 
-    /// Records that the node runs a release that supports log entries up to `version`.
-    pub(crate) fn set_log_version(&mut self, id: NodeId, version: u16) {
-        self.log_versions.insert(id, version);
-    }
-
     /// Checks a disk write that a node has requested, and applies it to the model.
     pub(crate) fn write_requested(&mut self, id: NodeId, persist: &Persist) -> CheckResult {
         if let Some(first) = persist.entries.first() {
@@ -278,7 +270,7 @@ impl Checker {
             node.truncated = Some(node.truncated.map_or(from, |lowest| lowest.min(from)));
             replication::check_truncation(&self.cluster, id, &before, from, persist.point.term)?;
         }
-        members::check_entry_versions(&self.cluster, &self.log_versions, id, &persist.entries)
+        Ok(())
     }
 
     /// Checks an event reported by a node. Call this after passing in the writes from the same

@@ -9,7 +9,7 @@ use crate::raft::message::{AppendEntriesReply, AppendOutcome};
 use crate::raft::{
     Base, Cause, Configuration, Digest, Entry, EntryKind, Envelope, Epoch, Event, EventKind, HardState, Index,
     LogPosition, Message, NodeId, Options, PeerStatus, Persist, READS_WAITING_MAX, Raft, Recovered, Role,
-    SESSIONS_SINCE, SnapshotRequest, Status, SyncPoint, Term,
+    SnapshotRequest, Status, SyncPoint, Term,
 };
 
 /// Feeds the checker the scripted actions of a three-node cluster.
@@ -111,17 +111,6 @@ fn checker_detects_second_leader_or_vote_in_one_term() {
     fixture.elect();
     fixture.write(2, Some(voted_in_term(1, 3)), vec![]).unwrap();
     assert_eq!(violated_property(fixture.sync(2)), Some(Property::ElectionSafety));
-}
-
-#[test]
-fn checker_detects_entry_version_unsupported_by_a_member() {
-    let session = || vec![Entry::chained(Digest(0), LogPosition::new(1, 1), EntryKind::Session, 0, Bytes::new())];
-    let mut fixture = Fixture::new();
-    fixture.elect();
-    fixture.checker.set_log_version(NodeId(3), SESSIONS_SINCE);
-    fixture.clone().write(1, None, session()).unwrap();
-    fixture.checker.set_log_version(NodeId(3), SESSIONS_SINCE - 1);
-    assert_eq!(violated_property(fixture.write(1, None, session())), Some(Property::Versions));
 }
 
 #[test]

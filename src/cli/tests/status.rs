@@ -16,7 +16,7 @@ use crate::model::{
     ActiveFault, Alarm, ClusterView, ConnectionInfo, Dropped, Hosting, NodeView, Operation, PeerTraffic, RunState,
     SessionMode, Target, Traffic,
 };
-use crate::raft::{Index, LogVersion, NodeId, SESSIONS_SINCE, Term};
+use crate::raft::{Index, NodeId, Term};
 use crate::support::headless::started;
 use crate::support::mutants;
 use crate::support::views::{change, healthy, leader, leader_without_contact};
@@ -121,16 +121,6 @@ fn fault_summary(view: &ClusterView) -> Option<String> {
     let text = table(view).join(" ").split_whitespace().collect::<Vec<_>>().join(" ");
     let (_, from) = text.split_once("fault injection is allowed: ")?;
     Some(from.split_once(" active").expect("the summary should end with `active`").0.to_owned())
-}
-
-#[test]
-fn status_table_names_member_that_blocks_log_upgrade() {
-    let reports = |version| {
-        let mut view = healthy(3);
-        change(&mut view.nodes[2], |own| own.status.log_version = LogVersion { version, waits_for: Some(NodeId(1)) });
-        table(&view).join("\n").contains("n1 is not connected, or runs an older version")
-    };
-    assert!(reports(1) && !reports(SESSIONS_SINCE));
 }
 
 #[test]

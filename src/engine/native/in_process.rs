@@ -291,9 +291,6 @@ impl InProcessCluster {
             }),
             dropped: Arc::clone(&service.dropped),
             trace: self.spec.trace.as_ref().map(|sink| sink.for_node(id)),
-            // There is no need to track the peers' log versions. All nodes run this executable, so
-            // they all support the newest one.
-            versions: Box::new(BTreeMap::new),
             // The in-process network has no connections that could close.
             is_connected: Box::new(|_| true),
             // The nodes share their memory with each other and the console.

@@ -128,7 +128,6 @@ fn reply_json(id: NodeId, ticket: Ticket, outcome: &Outcome) -> Json {
         }
         Outcome::ChangeRefused(refusal) => fields.push(("refused", refusal.to_string().into())),
         Outcome::TooLong { bytes } => fields.push(("refused", format!("{bytes} bytes are too long").into())),
-        Outcome::Unread => fields.push(("refused", "not every member reads that".into())),
         Outcome::Busy { uncommitted_bytes } => {
             fields.extend([("refused", "busy".into()), ("uncommitted_bytes", Json::from(*uncommitted_bytes))]);
         }

@@ -9,7 +9,6 @@ use crate::insight::text::summary_with;
 use crate::insight::{self, Assessment, Finding, Kind, Presence, presence};
 use crate::model::narrate::safe;
 use crate::model::{ActiveFault, ClusterView, Hosting, NodeView, SafetyVerdict, SessionMode};
-use crate::raft::{LogVersion, SESSIONS_SINCE};
 use crate::util::text::{clip, width};
 use crate::util::units::{age, checks, clock, counted, duration, or_dash, percent, size};
 
@@ -77,7 +76,6 @@ pub(crate) fn table_with(view: &ClusterView, assessment: &Assessment, last: Last
         let lost = ". Restart enough of them, with their disks; if those are lost, see docs/operating/backup.md";
         notes.push(if has_both { both } else { both + lost });
     }
-    notes.extend(pending_upgrade_note(view));
     notes.extend(fault_injection(view));
     notes.extend(view.faults.iter().map(fault));
     for alarm in view.distinct_alarms() {
@@ -215,16 +213,6 @@ fn node_notes(view: &ClusterView, node: &NodeView) -> Vec<String> {
         notes.push(format!("last report {} ago: its numbers may be out of date", age(report_age)));
     }
     notes.into_iter().map(|text| format!("{}: {text}", node.id)).collect()
-}
-
-/// Describes the features that are unavailable until all members are upgraded.
-fn pending_upgrade_note(view: &ClusterView) -> Option<String> {
-    let LogVersion { version, waits_for } = view.leader()?.status()?.log_version;
-    let node = waits_for.filter(|_| version < SESSIONS_SINCE)?;
-    Some(format!(
-        "{node} is not connected, or runs an older version. Until it is upgraded or removed, no member \
-         can be added, and a command's outcome may be unknown if the leader fails"
-    ))
 }
 
 fn fault(fault: &ActiveFault) -> String {

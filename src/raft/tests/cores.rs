@@ -298,7 +298,6 @@ fn format_outcome(outcome: &Outcome) -> String {
         Outcome::NotLeader { leader: None } => "not the leader".to_owned(),
         Outcome::ChangeRefused(refusal) => format!("members stay: {refusal}"),
         Outcome::TooLong { bytes } => format!("refuses {bytes} bytes"),
-        Outcome::Unread => "not every member reads that".to_owned(),
         Outcome::Busy { uncommitted_bytes } => format!("busy, {uncommitted_bytes} bytes are not committed"),
         Outcome::ReadReady(index) => format!("read at {index}"),
         Outcome::ReadAborted { leader: Some(leader) } => format!("read given up, ask {leader}"),

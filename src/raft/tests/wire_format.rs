@@ -14,12 +14,10 @@ use crate::raft::message::{
 };
 use crate::raft::{
     Batch, Configuration, Digest, Entry, EntryKind, Envelope, Epoch, Index, LogPosition, MemberChange, Message,
-    MessageKind, NodeId, SnapshotMeta, Term, Ticket, VERSION,
+    MessageKind, NodeId, SnapshotMeta, Term, Ticket,
 };
 use crate::util::codec::{decode, encode};
 use bytes::Bytes;
-
-use crate::raft::tests::cores::{Cores, n};
 
 /// Returns a joint configuration in which n4 becomes a voter.
 fn joint() -> Configuration {
@@ -27,13 +25,9 @@ fn joint() -> Configuration {
     Configuration::first(3).changed(&[add, MemberChange::Promote(NodeId(4))]).unwrap()
 }
 
-/// Returns the configuration that a new cluster's leader appends to upgrade the log format to
-/// version 5.
+/// Returns the configuration with which a leader of release 0.7.0 raises the log version.
 fn with_log_version() -> Configuration {
-    let mut cores = Cores::with(1, |options| options.log_version = 1);
-    cores.elect(n(1));
-    cores.run(5);
-    cores.status(n(1)).configuration
+    Configuration::first(1).with_log_version(5).at(Index(2))
 }
 
 fn session_command() -> Bytes {
@@ -126,49 +120,6 @@ fn messages() -> Vec<(&'static str, Message)> {
         ("append_entries_log_version", Message::AppendEntries(append(vec![raised].into()))),
         ("install_snapshot_log_version", Message::InstallSnapshot(InstallSnapshot { meta: versioned, ..install })),
     ]
-}
-
-/// During a rolling upgrade, an older node must be able to decode every message sent to it.
-#[test]
-fn older_peer_gets_only_messages_it_can_decode() {
-    let has = |append: &AppendEntries, kind| append.entries.iter().any(|entry| entry.kind == kind);
-    let fits_v4 = |message: &Message| match message {
-        Message::AppendEntries(append) => append.entries.iter().all(|entry| entry.version() < 5),
-        Message::InstallSnapshot(install) => install.meta.configuration.log_version() == 0,
-        _ => true,
-    };
-    let fits_v3 = |message: &Message| match message {
-        Message::AppendEntries(append) => !has(append, EntryKind::Session) && fits_v4(message),
-        _ => fits_v4(message),
-    };
-    let fits_v2 = |message: &Message| match message {
-        Message::AppendEntries(append) => !has(append, EntryKind::Configuration) && fits_v3(message),
-        Message::InstallSnapshot(install) => install.meta.configuration.is_first(),
-        Message::TimeoutNow { .. } | Message::TransferVote { .. } | Message::Removed { .. } => false,
-        _ => true,
-    };
-    let fits_v1 = |message: &Message| match message {
-        Message::AppendEntriesReply(reply) => !matches!(reply.outcome, AppendOutcome::Disputed { .. }),
-        Message::InstallSnapshotReply(reply) => reply.outcome != SnapshotOutcome::Corrupt,
-        Message::LostEntries { .. } => false,
-        message => fits_v2(message),
-    };
-    let mut changed = [0; 4];
-    for (name, message) in messages() {
-        assert_eq!(message.clone().for_version(VERSION), Some(message.clone()), "{name}");
-        for (version, known) in
-            [&fits_v1 as &dyn Fn(&Message) -> bool, &fits_v2, &fits_v3, &fits_v4].into_iter().enumerate()
-        {
-            match message.clone().for_version(version as u16 + 1) {
-                Some(converted) if known(&message) => assert_eq!(converted, message, "{name}"),
-                converted => {
-                    assert!(converted.as_ref().is_none_or(known), "{name}: {converted:?}");
-                    changed[version] += 1;
-                }
-            }
-        }
-    }
-    assert_eq!(changed, [11, 8, 3, 2]);
 }
 
 #[test]

@@ -54,10 +54,8 @@ pub(crate) struct Handover {
 pub(super) fn check_return(process: &dyn NodeProcess, members: Configuration) -> Result<(), String> {
     let config = process.next_config()?;
     preflight::check(&config).map_err(|error| error.to_string())?;
-    let wire_version = config.newest_version();
     let NodeConfig { data_dir, peers, .. } = config.resolve_bootstrap_once();
     let identity = preflight::identity(&data_dir).ok_or("its data directory has been moved or damaged")?;
-    preflight::check_version(&data_dir, wire_version, &members).map_err(|error| error.to_string())?;
     let listed: Vec<_> = peers.into_keys().collect();
     preflight::check_listed_members(&data_dir, &listed, &identity.configuration, members)
         .map_err(|error| error.to_string())?;
@@ -215,7 +213,6 @@ mod tests {
     fn crash_is_refused_if_the_settings_no_longer_fit_the_data() {
         let (_dir, config) = single_node();
         assert_refused(NodeConfig { cluster: "other".to_owned(), ..config.clone() }, "does not belong to cluster");
-        assert_refused(NodeConfig { wire_version: Some(0), ..config.clone() }, "requires peer protocol version");
         let peers = [1, 2].map(|id| (NodeId(id), format!("127.0.0.1:{id}"))).into();
         assert_refused(NodeConfig { peers, ..config }, "initial or current members");
     }

@@ -153,7 +153,6 @@ pub(crate) async fn start_on(net: Arc<dyn Net>, config: NodeConfig) -> Result<Ho
         peer_records: Arc::clone(&known) as _,
         settings: preflight::common_settings(&config, &options, node.spec.commands.name()),
         release: env!("CARGO_PKG_VERSION").to_owned(),
-        version: config.newest_version(),
     })
     .await?;
     node.set_network(Arc::new(peers.clone()));
@@ -188,10 +187,7 @@ fn driver_spec(
     let faults = node.spec.disk.clone();
     let listed: Vec<_> = config.peers.keys().copied().collect();
     let membership = peers.clone();
-    let versioned = peers.clone();
     let connected = peers.clone();
-    let wire_version = config.newest_version();
-    let allows_rollback = config.wire_version.is_some();
     let id = config.id;
     let events = node.events.clone();
     let commands_wanted = node.events.commands_wanted();
@@ -205,7 +201,7 @@ fn driver_spec(
         seed: config.seed,
         client_timeout_ticks: config.client_timeout_ticks,
         open: Box::new(move |sleep| {
-            let mut store = match &storage {
+            let store = match &storage {
                 Some(factory) => external_store::open(factory, &dir, &identity)?,
                 None => Preloaded::new(Box::new(FjallStorage::open_for_node(&dir, &identity, None)?))?,
             };
@@ -216,17 +212,12 @@ fn driver_spec(
             if !(has_met_peers && recovered.quarantine.is_some()) {
                 preflight::check_listed_members(&dir, &listed, &identity.configuration, configuration.clone())?;
             }
-            // Check that `wire_version` supports the configuration, then pass the configuration to
-            // the transport. This must happen before the node connects. The transport needs the
-            // member list, and announces the configuration's log index in its handshakes.
-            preflight::check_version(&dir, wire_version, &configuration)?;
+            // The transport needs the member list before the node connects, and announces the
+            // configuration's log index in its handshakes.
             membership.apply_configuration(&configuration);
             // The node's new epoch (start count) must be durable before any peer sees it.
             known.record_incarnation(recovered.epoch)?;
             lease.extend()?;
-            if allows_rollback {
-                store.allow_rollback()?;
-            }
             // From here on, the data directory is known to belong to this node.
             events.open_journal(id, &dir);
             Ok(Box::new(Faulty::new(store, faults, sleep)) as Box<dyn Storage>)
@@ -248,7 +239,6 @@ fn driver_spec(
         wants_commands: Box::new(move |now| commands_wanted() && commands.take(now)),
         dropped: Arc::clone(&node.dropped),
         trace: config.trace.as_ref().map(|sink| sink.for_node(config.id)),
-        versions: Box::new(move || versioned.versions()),
         is_connected: Box::new(move |peer| connected.is_connected(peer)),
         memory_limit: Box::new(move || memory.memory().map(|memory| memory.lowest_limit_bytes)),
     }

@@ -58,16 +58,6 @@ pub(super) fn check_listed_members(
     Err(StorageError::OtherMembers { path: data_dir.to_owned(), found, wanted })
 }
 
-/// Fails if the configuration `members` requires a newer peer protocol version than `wire`, the
-/// value of `--wire-version`.
-pub(super) fn check_version(data_dir: &Path, wire: u16, members: &Configuration) -> Result<(), StorageError> {
-    if members.version() <= wire {
-        return Ok(());
-    }
-    let message = format!("its log requires peer protocol version {}, but --wire-version is {wire}", members.version());
-    Err(StorageError::NewerData { path: data_dir.to_owned(), why: message })
-}
-
 /// Returns the settings that all nodes must share in order to elect leaders promptly and reach the
 /// same state.
 pub(super) fn common_settings(config: &NodeConfig, options: &Options, machine: &str) -> Vec<(String, String)> {

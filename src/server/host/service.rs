@@ -30,7 +30,7 @@ use crate::node::driver::{
     ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder,
 };
 use crate::node::{ClientOutcome, FailureReason, FrozenState};
-use crate::raft::{Entry, Index, LogVersion, MemberChange, NodeId, Role, SESSIONS_SINCE, Term};
+use crate::raft::{Entry, Index, MemberChange, NodeId, Role, Term};
 use crate::server::Timing;
 use crate::server::control::live_tokens::LiveTokens;
 use crate::server::control::port::{EventBus, LeasedDisk, NodeService, ReplyTo};
@@ -54,10 +54,6 @@ const TERM_RUNS_MAX: usize = 4_096;
 
 /// The delay between attempts to transfer leadership on shutdown.
 const TRANSFER_RETRY_INTERVAL: Duration = Duration::from_millis(20);
-
-/// How long a leader waits for the members of a new cluster to connect before it tells clients that
-/// sessions are unsupported.
-const SESSION_GRACE: Duration = Duration::from_secs(1);
 
 /// How many successors a leader tries when it is told to stop.
 const TRANSFER_ATTEMPTS: usize = 3;
@@ -218,8 +214,6 @@ pub(crate) struct HostedNode {
     process: OnceLock<Arc<dyn NodeProcess>>,
     /// Set while a fault keeps the node down.
     members_before_crash: OnceLock<Vec<Member>>,
-    /// The time at which a client first tried to open a session while sessions were unavailable.
-    without_sessions_since: Mutex<Option<Instant>>,
     space: Option<SpaceMeter>,
     pub(super) delays: DelayMeter,
     pub(super) memory: MemoryMeter,
@@ -244,7 +238,6 @@ impl HostedNode {
             tokens: OnceLock::new(),
             process: OnceLock::new(),
             members_before_crash: OnceLock::new(),
-            without_sessions_since: Mutex::default(),
         }
     }
 
@@ -340,7 +333,6 @@ impl HostedNode {
             if report.status.configuration.index() <= report.status.commit {
                 peers.set_committed(&report.status.configuration);
             }
-            peers.require_version(report.required_version);
         }
     }
 
@@ -492,30 +484,6 @@ impl HostedNode {
         connected.iter().map(|peer| peer.id).find(|id| !failed.contains(id))
     }
 
-    /// Returns a refusal if this node is the leader but cannot open client sessions. Sessions
-    /// require every member to have announced support for them.
-    ///
-    /// Members may still be connecting, so the client may retry during the first `SESSION_GRACE`.
-    /// After that, the refusal says that sessions are unsupported.
-    fn session_refusal(&self) -> Option<ControlReply> {
-        let report = self.report()?;
-        let mut since = lock(&self.without_sessions_since);
-        let LogVersion { version, waits_for } = report.status.log_version;
-        if report.status.role != Role::Leader || version >= SESSIONS_SINCE {
-            *since = None;
-            return None;
-        }
-        let since = *since.get_or_insert_with(Instant::now);
-        if since.elapsed() < SESSION_GRACE {
-            return Some(ControlReply::Client(ClientOutcome::NotApplied {
-                reason: FailureReason::SessionsUnavailable,
-            }));
-        }
-        let member = waits_for.map_or_else(|| "a member".to_owned(), |node| node.to_string());
-        let message = format!("{member} is not connected, or runs an older version without client sessions");
-        Some(ControlReply::Refused { code: RefusalCode::Unsupported, message })
-    }
-
     /// Sends a request to the node. The channel closes without a reply if the node stops.
     pub(crate) fn request(&self, request: ClientRequest) -> oneshot::Receiver<ClientOutcome> {
         let (reply_tx, reply_rx) = oneshot::channel();
@@ -660,10 +628,7 @@ impl NodeService for HostedNode {
     }
 
     fn in_session(&self, request: SessionRequest, to: ReplyTo) {
-        match (request == SessionRequest::Open).then(|| self.session_refusal()).flatten() {
-            Some(refusal) => to.reply(refusal),
-            None => self.send(ClientRequest::InSession(request), Caller::Client(to)),
-        }
+        self.send(ClientRequest::InSession(request), Caller::Client(to));
     }
 
     fn change_members(&self, changes: Vec<MemberChange>, decided_on: Index) -> BoxFuture<'static, ControlReply> {

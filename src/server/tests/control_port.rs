@@ -446,7 +446,7 @@ async fn subscriber_gets_full_state_then_deltas_showing_injected_faults() {
         })
         .collect();
     assert!(numbers.iter().copied().eq(1..=numbers.len() as u64), "{numbers:?}");
-    let whole = console.received.iter().filter(|message| matches!(message, FromNode::StateWith { .. })).count();
+    let whole = console.received.iter().filter(|message| matches!(message, FromNode::State { .. })).count();
     assert_eq!(whole, 1);
 }
 

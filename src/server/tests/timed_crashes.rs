@@ -115,13 +115,3 @@ async fn requests_about_crashes_need_chaos_access() {
         assert_refused(&fixture, &console.request(request).await, "chaos");
     }
 }
-
-/// A console refuses a request that is newer than the node, which would close the connection instead.
-#[test]
-fn requests_about_crashes_need_protocol_8() {
-    for request in
-        [CRASH, ControlRequest::FailDiskFor { ttl_ms: 1 }, ControlRequest::CheckReturn, ControlRequest::Restart]
-    {
-        assert_eq!(request.min_version(), 8, "{request:?}");
-    }
-}

@@ -21,7 +21,7 @@ use super::availability;
 use super::other_clusters::Witnesses;
 use super::rollback::{Audit, Rollback};
 use super::safety::{self, SharedChecker};
-use super::sessions::{Assignment, ClientSessions, Sequence};
+use super::sessions::{ClientSessions, Sequence};
 use crate::check::history::EncodedCall;
 use crate::check::live::Invocation;
 use crate::machine::Translation;
@@ -32,7 +32,7 @@ use crate::model::request::ControlRequest;
 use crate::model::{Access, Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
 use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
-use crate::raft::{Index, MemberChange, NodeId, SESSIONS_SINCE, Term, Ticks};
+use crate::raft::{Index, MemberChange, NodeId, Term, Ticks};
 use crate::session::clock::SessionClock;
 use crate::session::member::{NodeHandle, ReplyResult};
 use crate::transport::net::BoxFuture;
@@ -84,7 +84,8 @@ struct Shared {
     timeout: ClusterDuration,
     nodes: Mutex<Connected>,
     stats: Mutex<ClientStats>,
-    sessions: ClientSessions,
+    /// `None` if the engine has no client sessions.
+    sessions: Option<ClientSessions>,
     /// Whether the nodes must encode commands and decode replies, because the console does not know
     /// their state machine.
     translates: AtomicBool,
@@ -170,6 +171,7 @@ impl Clients {
         view: watch::Receiver<Arc<ClusterView>>,
         checker: Option<SharedChecker>,
         rollback: Arc<Rollback>,
+        has_sessions: bool,
     ) -> Self {
         let timeout = timeout_ticks * TICK;
         Self {
@@ -178,7 +180,7 @@ impl Clients {
                 timeout,
                 nodes: Mutex::default(),
                 stats: Mutex::default(),
-                sessions: ClientSessions::default(),
+                sessions: has_sessions.then(ClientSessions::default),
                 translates: AtomicBool::new(false),
                 view,
                 checker,
@@ -248,20 +250,16 @@ impl Clients {
     }
 
     async fn submit_once(&self, command: Bytes, via: Option<NodeId>, timer: RequestTimer) -> Answer {
+        let (Some(sessions), None) = (&self.shared.sessions, via) else {
+            return self.send_with_retries(ControlRequest::Submit { command }, Route::via(via), timer).await;
+        };
         loop {
-            let sequence = match via {
-                Some(_) => None,
-                None => match self.shared.sessions.assign(timer.at) {
-                    Assignment::Sequence(sequence) => Some(sequence),
-                    Assignment::Disabled if !self.resume_sessions() => None,
-                    Assignment::Disabled | Assignment::NotOpen => match Box::pin(self.assign_sequence(timer)).await {
-                        Ok(sequence) => sequence,
-                        Err(answer) => return answer,
-                    },
+            let sequence = match sessions.assign(timer.at) {
+                Some(sequence) => sequence,
+                None => match Box::pin(self.open_and_assign(sessions, timer)).await {
+                    Ok(sequence) => sequence,
+                    Err(answer) => return answer,
                 },
-            };
-            let Some(sequence) = sequence else {
-                return self.send_with_retries(ControlRequest::Submit { command }, Route::via(via), timer).await;
             };
             let in_session = Route { via: None, sequence: Some(&sequence) };
             let mut answer = self.send_with_retries(sequence.request(command.clone()), in_session, timer).await;
@@ -269,7 +267,7 @@ impl Clients {
                 return answer;
             };
             // No attempt was applied, so the command can be sent again in a new session.
-            self.shared.sessions.expired(&sequence);
+            sessions.expired(&sequence);
             if timer.deadline.has_passed(&*self.shared.clock) {
                 *outcome = ClientOutcome::NotApplied {
                     reason: timed_out("the client's session was closed, and the request timed out"),
@@ -277,17 +275,6 @@ impl Clients {
                 return answer;
             }
         }
-    }
-
-    /// Re-enables client sessions if the leader reports that all members now support them.
-    fn resume_sessions(&self) -> bool {
-        let view = self.shared.view.borrow();
-        let status = view.leader().and_then(|leader| leader.status());
-        let is_supported = status.is_some_and(|status| status.log_version.version >= SESSIONS_SINCE);
-        if is_supported {
-            self.shared.sessions.enable();
-        }
-        is_supported
     }
 
     /// Runs a client request. If the console does not know the state machine, a node first encodes
@@ -374,28 +361,22 @@ impl Clients {
         answer
     }
 
-    /// Assigns a sequence number to a command, opening a client session if necessary. Returns
-    /// `None` if the cluster does not support sessions. On failure, the command is not sent, and
-    /// the error holds the answer for the client.
-    async fn assign_sequence(&self, timer: RequestTimer) -> Result<Option<Sequence>, Answer> {
-        let sessions = &self.shared.sessions;
-        loop {
-            match sessions.assign(self.now()) {
-                Assignment::Sequence(sequence) => return Ok(Some(sequence)),
-                Assignment::Disabled => return Ok(None),
-                Assignment::NotOpen => {}
+    /// Assigns a sequence number to a command, opening a client session if necessary. On failure,
+    /// the command is not sent, and the error holds the answer for the client.
+    async fn open_and_assign(&self, sessions: &ClientSessions, timer: RequestTimer) -> Result<Sequence, Answer> {
+        let _guard = tokio::select! {
+            biased;
+            opening = sessions.opening.lock() => opening,
+            () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
+                let reason = self.explain(timed_out("no session could be opened in time; check the nodes with `status`"));
+                let outcome = ClientOutcome::NotApplied { reason };
+                return Err(Answer::Client { outcome, node: None, elapsed: self.now().since(timer.at) });
             }
-            let _guard = tokio::select! {
-                biased;
-                opening = sessions.opening.lock() => opening,
-                () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
-                    let reason = self.explain(timed_out("no session could be opened in time; check the nodes with `status`"));
-                    let outcome = ClientOutcome::NotApplied { reason };
-                    return Err(Answer::Client { outcome, node: None, elapsed: self.now().since(timer.at) });
-                }
-            };
-            if !matches!(sessions.assign(self.now()), Assignment::NotOpen) {
-                continue;
+        };
+        loop {
+            // Another command may have opened one meanwhile.
+            if let Some(sequence) = sessions.assign(self.now()) {
+                return Ok(sequence);
             }
             let mut answer =
                 self.send_with_retries(ControlRequest::InSession(SessionRequest::Open), Route::default(), timer).await;
@@ -404,7 +385,13 @@ impl Clients {
                 Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } => {
                     sessions.opened(position.index, self.now());
                 }
-                Answer::Refused { code: RefusalCode::Unsupported, .. } => sessions.disable(self.now()),
+                // Only a leader of release 0.7.0 refuses, if one of its founders has never connected.
+                Answer::Refused { code: RefusalCode::Unsupported, message } => {
+                    let message = format!("the leader runs release 0.7.0, and says: {message}; upgrade the leader");
+                    let reason = FailureReason::Coded(RefusalCode::NotReady, message.into());
+                    let elapsed = self.now().since(timer.at);
+                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason }, node: None, elapsed });
+                }
                 Answer::Client {
                     outcome: ClientOutcome::NotApplied { reason: FailureReason::Unconfirmed },
                     node,

@@ -212,6 +212,7 @@ impl Hub {
                 publisher.subscribe(),
                 if config.is_client { None } else { Some(Arc::clone(safety.checker())) },
                 Arc::clone(&rollback),
+                nodes.all().iter().all(|node| node.handle.capabilities().sessions),
             ),
             signals: Signals::new(&config, clock.unix_time()),
             fault_duration: config.fault_duration,

@@ -24,22 +24,12 @@ use crate::util::time::{ClusterDuration, ClusterTime};
 /// time, to allow for slow commands and clock drift.
 const IDLE_MAX: ClusterDuration = ClusterDuration::from_micros(SessionLimits::DEFAULT.idle.as_micros() as u64 / 2);
 
-/// How long client sessions stay disabled after the cluster reports that it does not support them.
-const DISABLED_TIME: ClusterDuration = ClusterDuration::from_secs(10);
-
 /// Holds the current client session, if one is open.
 #[derive(Default)]
 pub(super) struct ClientSessions {
-    current: Mutex<Current>,
+    current: Mutex<Option<Arc<ClientSession>>>,
     /// Locked while a client session is being opened, so that only one is opened at a time.
     pub(super) opening: tokio::sync::Mutex<()>,
-}
-
-#[derive(Default)]
-struct Current {
-    session: Option<Arc<ClientSession>>,
-    /// No attempt is made to open a client session before this time.
-    disabled_until: ClusterTime,
 }
 
 struct ClientSession {
@@ -61,16 +51,6 @@ impl Numbers {
     }
 }
 
-/// The result of requesting a sequence number for a command.
-pub(super) enum Assignment {
-    /// The command has a sequence number in the current session.
-    Sequence(Sequence),
-    /// The command must be sent without a session, because some member does not support sessions.
-    Disabled,
-    /// A session must be opened first.
-    NotOpen,
-}
-
 /// A command's sequence number. The nodes cache the command's reply for as long as this `Sequence`
 /// exists. After it is dropped, a later command tells the nodes to discard the reply.
 pub(super) struct Sequence {
@@ -79,45 +59,34 @@ pub(super) struct Sequence {
 }
 
 impl ClientSessions {
-    /// Assigns a sequence number to a command that is about to be sent.
-    pub(super) fn assign(&self, now: ClusterTime) -> Assignment {
+    /// Assigns a sequence number to a command that is about to be sent. Returns `None` if a session
+    /// must be opened first.
+    pub(super) fn assign(&self, now: ClusterTime) -> Option<Sequence> {
         let current = lock(&self.current);
-        let Some(session) = &current.session else {
-            return if now < current.disabled_until { Assignment::Disabled } else { Assignment::NotOpen };
-        };
+        let session = current.as_ref()?;
         let mut numbers = lock(&session.numbers);
         let unanswered = numbers.unanswered();
         let is_full = numbers.last + 1 - unanswered >= SessionLimits::DEFAULT.in_flight as u64;
         if is_full || now.since(numbers.used_at) > IDLE_MAX {
-            return Assignment::NotOpen;
+            return None;
         }
         numbers.used_at = now;
         numbers.last += 1;
         let number = numbers.last;
         numbers.waiting.insert(number, None);
         let stamp = Stamp { session: session.id.0, number, unanswered };
-        Assignment::Sequence(Sequence { session: Arc::clone(session), stamp })
+        Some(Sequence { session: Arc::clone(session), stamp })
     }
 
     /// Switches to the client session that was opened by the log entry at index `id`.
     pub(super) fn opened(&self, id: Index, now: ClusterTime) {
         let numbers = Mutex::new(Numbers { used_at: now, ..Numbers::default() });
-        lock(&self.current).session = Some(Arc::new(ClientSession { id, numbers }));
-    }
-
-    /// Disables client sessions temporarily.
-    pub(super) fn disable(&self, now: ClusterTime) {
-        lock(&self.current).disabled_until = now + DISABLED_TIME;
-    }
-
-    /// Re-enables client sessions.
-    pub(super) fn enable(&self) {
-        lock(&self.current).disabled_until = ClusterTime::ZERO;
+        *lock(&self.current) = Some(Arc::new(ClientSession { id, numbers }));
     }
 
     /// Discards the expired session of a command, so that later commands open a new one.
     pub(super) fn expired(&self, sequence: &Sequence) {
-        lock(&self.current).session.take_if(|session| Arc::ptr_eq(session, &sequence.session));
+        lock(&self.current).take_if(|session| Arc::ptr_eq(session, &sequence.session));
     }
 }
 

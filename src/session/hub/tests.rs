@@ -1,6 +1,7 @@
 //! Tests when and where a client retries, against nodes that answer from a script.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,7 +18,7 @@ use crate::model::{Answer, ClientsView, ClusterView, ReadLevel};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, LogPosition, NodeId, Term};
 use crate::session::clock::SessionClock;
-use crate::session::member::{MemberSnapshot, NodeHandle, ReplyFuture, ReplyResult, reply_with};
+use crate::session::member::{MemberSnapshot, NodeHandle, ReplyFuture, ReplyResult, reply_with, unsupported};
 use crate::support::views;
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::BoxFuture;
@@ -45,6 +46,8 @@ struct Script {
     began: Instant,
     leader: Mutex<Option<u64>>,
     sessions: Mutex<u64>,
+    /// Whether the leader answers as one of release 0.7.0 whose founders have not all connected.
+    refuses_sessions: AtomicBool,
     replies: Mutex<VecDeque<Reply>>,
     attempts: Mutex<Vec<Attempt>>,
 }
@@ -85,6 +88,9 @@ impl NodeHandle for Node {
     fn send(&self, request: ControlRequest, _: Option<Precondition>) -> Box<dyn ReplyFuture> {
         let script = &self.script;
         let stamp = match request {
+            ControlRequest::InSession(SessionRequest::Open) if script.refuses_sessions.load(Ordering::Relaxed) => {
+                return unsupported("n3 is not connected");
+            }
             ControlRequest::InSession(SessionRequest::Open) => {
                 *lock(&script.sessions) += 1;
                 return reply_with(std::future::ready(Ok(ControlReply::Client(applied(*lock(&script.sessions))))));
@@ -117,12 +123,13 @@ impl World {
             clock: Arc::clone(&clock),
             leader: Mutex::new(Some(1)),
             sessions: Mutex::default(),
+            refuses_sessions: AtomicBool::new(false),
             replies: Mutex::new(replies.into_iter().collect()),
             attempts: Mutex::default(),
         });
         let views = watch::Sender::new(Arc::new(views::attached()));
         let checker = if is_application { None } else { Some(Arc::clone(SafetyMonitor::default().checker())) };
-        let clients = Clients::new(clock, 1_000, views.subscribe(), checker, Arc::default());
+        let clients = Clients::new(clock, 1_000, views.subscribe(), checker, Arc::default(), true);
         let mut nodes: BTreeMap<NodeId, Arc<dyn NodeHandle>> = BTreeMap::new();
         for id in 1..=3 {
             nodes.insert(NodeId(id), Arc::new(Node { id, script: Arc::clone(&script) }));
@@ -307,4 +314,16 @@ async fn command_for_one_node_is_sent_once_but_a_read_is_retried() {
     let answer = world.clients.read(Bytes::new(), via, ReadLevel::Linearizable, Some(TIMEOUT)).await;
     assert_eq!(outcome_of(answer), value);
     assert_eq!(world.attempts(|attempt| (attempt.at_ms, attempt.node)), [(0, 3), (20, 3), (40, 3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn command_is_not_sent_to_a_leader_that_opens_no_session() {
+    let world = World::new(true, [now(applied(9))]);
+    world.script.refuses_sessions.store(true, Ordering::Relaxed);
+    let ClientOutcome::NotApplied { reason } = world.submit().await else { panic!("it should be refused") };
+    assert!(reason.to_string().ends_with("n3 is not connected; upgrade the leader"), "{reason}");
+
+    world.script.refuses_sessions.store(false, Ordering::Relaxed);
+    assert_eq!(world.submit().await, applied(9));
+    assert_eq!(world.stamps(), [stamp(1, 1, 1)]);
 }

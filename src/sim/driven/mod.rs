@@ -79,7 +79,6 @@ impl DrivenPlan {
             snapshot_us: 30_000,
             apply_us: 0,
             replays: false,
-            upgrades: false,
             replaces_dir: false,
             fills_disks: false,
             has_operator: false,

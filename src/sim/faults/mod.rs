@@ -13,7 +13,7 @@ use std::fmt;
 
 pub(super) use self::dir_replacement::DirReplacement;
 pub(super) use self::nemesis::{Heal, Nemesis, schedule_cpu_stall};
-pub(super) use self::operator::{request_from_stranded_leader, schedule_upgrades, upgrade};
+pub(super) use self::operator::request_from_stranded_leader;
 pub(super) use self::schedule::{add_burst, draw_faults};
 use crate::raft::event::ProgressMode;
 use crate::raft::rng::Rng;

@@ -1,18 +1,17 @@
 //! A simulated operator who adds, promotes, demotes, removes and replaces members during the fault
-//! phase (paper §6). The operator also upgrades nodes that started with an older version.
+//! phase (paper §6).
 //!
 //! In every configuration that may take effect, a majority of the voters has undamaged disks. The
 //! exception is a plan with `beyond_model` set.
 
 use crate::node::NodeInput;
 use crate::raft::rng::Rng;
-use crate::raft::{Configuration, Index, MemberChange, NodeId, VERSION};
+use crate::raft::{Configuration, Index, MemberChange, NodeId};
 use crate::sim::context::Context;
 use crate::sim::coverage::Situation;
-use crate::sim::events::{Action, SimEvent};
+use crate::sim::events::Action;
 use crate::sim::host::{Hosts, node_id};
 use crate::sim::network::Network;
-use crate::sim::plan::Stream;
 
 /// Asks a node, usually the leader, for a random membership change generated from the seed
 /// `draw`.
@@ -106,25 +105,4 @@ fn draw_changes(
         changes.extend(change.filter(|change| !changes.contains(change)));
     }
     changes
-}
-
-/// Schedules an upgrade at a random time for each node that runs an older version.
-pub(in crate::sim) fn schedule_upgrades(ctx: &mut Context<'_>, hosts: &Hosts) {
-    let older = (0..hosts.len()).filter(|host| hosts[*host].options.reads < VERSION);
-    for host in older {
-        let mut rng = ctx.plan.rng(Stream::Upgrades).fork(1_000 + host as u64);
-        ctx.schedule(rng.below(ctx.plan.faults_us), SimEvent::Upgrade { host });
-    }
-}
-
-/// Stops a node without losing writes, and restarts it with the newest program version.
-pub(in crate::sim) fn upgrade(ctx: &mut Context<'_>, hosts: &mut Hosts, host: usize) -> Option<Action> {
-    if ctx.observer.suspends_restarts {
-        ctx.schedule(1_000_000, SimEvent::Upgrade { host });
-        return None;
-    }
-    ctx.log(|| format!("{} is upgraded", node_id(host)));
-    hosts[host].options.reads = VERSION;
-    let down_us = 10_000 + ctx.timing.below(200_000);
-    Some(Action::Crash { host, power: false, down_us: Some(down_us) })
 }

@@ -98,7 +98,7 @@ impl Maintenance {
         rng: &mut Rng,
     ) -> bool {
         let plan = &ctx.plan;
-        let is_healthy = plan.baseline == Baseline::default() && !plan.upgrades && healed.stalled().is_none();
+        let is_healthy = plan.baseline == Baseline::default() && healed.stalled().is_none();
         let remaining =
             *self.remaining.get_or_insert_with(|| if is_healthy && plan.has_operator { rng.below(4) } else { 0 });
         for remaining in (0..remaining).rev() {

@@ -35,7 +35,7 @@ use crate::node::group_commit::Group;
 use crate::node::meters::{Histograms, LogFacts, Metrics};
 use crate::node::tracer::Tracer;
 use crate::node::{Node, NodeInput};
-use crate::raft::{Configuration, Entry, Envelope, Epoch, Index, NodeId, Options, Role, Status, Term, Ticket, VERSION};
+use crate::raft::{Configuration, Entry, Envelope, Epoch, Index, NodeId, Options, Role, Status, Term, Ticket};
 use crate::storage::Snapshots;
 use crate::storage::Storage;
 use crate::storage::faults::DiskFaults;
@@ -60,7 +60,6 @@ pub(crate) struct DrivenReport {
     pub tail: Vec<Entry>,
     pub data: Option<crate::model::DataSample>,
     pub(crate) histograms: Histograms,
-    pub present_version: u16,
     pub sizes: crate::node::resources::Sizes,
     /// Diagnostic messages from opening the store when the node started.
     pub notes: Arc<[String]>,
@@ -400,7 +399,6 @@ impl Host {
             tail: node.tail(status.last.index),
             data: node.data_sample(),
             histograms: node.meters().histograms(),
-            present_version: node.required_version(),
             sizes: node.sizes(),
             notes: Arc::clone(&self.notes),
             ended: node.halt_reason(),
@@ -458,24 +456,6 @@ impl Hosts {
     /// effect.
     pub(super) fn has_reliable_majority(&self, ctx: &Context<'_>) -> bool {
         can_spare(ctx, &self.unreliable(ctx))
-    }
-
-    /// Returns whether the run includes upgrades, which is the case if the cluster started with an
-    /// older log format version.
-    pub(super) fn has_upgrades(&self) -> bool {
-        self.hosts.first().is_some_and(|host| host.options.log_version < VERSION)
-    }
-
-    /// Exchanges the supported format versions among all running nodes after one has started.
-    pub(super) fn exchange_versions(&self, ctx: &mut Context<'_>, host: usize) -> Vec<Action> {
-        if !self.has_upgrades() {
-            return Vec::new();
-        }
-        ctx.checker.set_log_version(node_id(host), self.hosts[host].options.reads);
-        let up: Vec<usize> = (0..self.hosts.len()).filter(|host| self.hosts[*host].is_up()).collect();
-        let versions: BTreeMap<_, _> =
-            up.iter().map(|host| (node_id(*host), self.hosts[*host].options.reads)).collect();
-        up.into_iter().map(|host| Action::Input { host, input: NodeInput::Versions(versions.clone()) }).collect()
     }
 
     /// Updates the coverage counters for a delivered message. Also tells the receiver the sender's

@@ -119,7 +119,6 @@ impl Host {
         let Some(incarnation) = &mut self.running else { return };
         let before = std::mem::replace(&mut incarnation.members, current.clone());
         let is_newer = current.index() > before.index();
-        ctx.coverage.hit_if(Situation::VersionRaised, current.log_version() > before.log_version());
         ctx.coverage.hit_if(Situation::JointLeft, is_newer && before.is_joint() && !current.is_joint());
         ctx.coverage.hit_if(Situation::ConfigurationReverted, !is_newer);
         let is_promoted = |voter: &NodeId| before.learners().contains(voter);

@@ -256,7 +256,6 @@ impl Hosts {
         let now_us = ctx.now_us();
         ctx.checker.set_time(now_us);
         let applied_before = ctx.checker.applied_on(id);
-        ctx.coverage.hit_if(Situation::VersionHeldBack, status.log_version.waits_for.is_some());
         for output in outputs {
             if let NodeOutput::Persist(persist) = output {
                 ctx.checker.write_requested(id, persist)?;

@@ -205,12 +205,9 @@ impl Changes {
         let describe = |reason: &str| format!("appends `{next}` after `{before}`, but {reason}");
         let old = Roles::new(before);
         let new = Roles::new(next);
-        step.require(RULE, next.log_version() >= before.log_version(), || describe("the log version falls"))?;
         if old == new {
-            let is_needed = before.is_joint() || next.log_version() > before.log_version();
-            return step.require(RULE, is_needed, || describe("that changes nothing"));
+            return step.require(RULE, before.is_joint(), || describe("that changes nothing"));
         }
-        step.require(RULE, next.members_since() == next.index(), || describe("it claims to have the same members"))?;
         let is_matching = |change: &&mut Change| {
             change.appended_at.is_none() && old.clone().after(&change.changes).as_ref() == Some(&new)
         };

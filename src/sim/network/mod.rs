@@ -60,7 +60,7 @@ impl Network {
         let to = envelope.to;
         let kind = envelope.message.kind();
         ctx.trace.add_to_fingerprint([from.0 << 32 | to.0, envelope.number, kind as u64]);
-        if !translate(hosts, &mut envelope) || !self.try_connect(ctx, hosts, from, to) {
+        if !self.try_connect(ctx, hosts, from, to) {
             return;
         }
         self.message_faults.save_for_replay(&envelope);
@@ -268,18 +268,4 @@ impl Network {
     pub(super) fn is_excluded(&self, host: usize) -> bool {
         self.handshakes.as_ref().is_some_and(|handshakes| handshakes.is_excluded(host))
     }
-}
-
-/// Converts a message to the newest version that both ends support. Returns false if the
-/// message has no equivalent in that version.
-fn translate(hosts: &Hosts, envelope: &mut Envelope) -> bool {
-    if !hosts.has_upgrades() {
-        return true;
-    }
-    let reads = |node: NodeId| hosts[host_index(node)].options.reads;
-    match envelope.message.clone().for_version(reads(envelope.from).min(reads(envelope.to))) {
-        Some(message) => envelope.message = message,
-        None => return false,
-    }
-    true
 }

@@ -14,7 +14,7 @@ const SEEDS: [(Situation, u64); Situation::RARE.len()] = [
     (Situation::LateWinner, 498),
     (Situation::LateCommit, 531),
     (Situation::TruncatedForPastLeader, 124),
-    (Situation::QuarantineResumed, 53),
+    (Situation::QuarantineResumed, 116),
     (Situation::OnlyVoterLost, 7_254),
     (Situation::DamageAfterUnsyncedSurvived, 21),
     (Situation::KeptForFollower, 9),

@@ -105,8 +105,7 @@ pub struct FjallStorage {
     snapshots: Arc<SnapshotBodies>,
     shape: LogShape,
     min_free_bytes: u64,
-    /// Whether even small snapshots are files, as older releases need them to be.
-    only_files: bool,
+    database_body_bytes_max: u64,
     now: fn() -> Instant,
     /// Whether the disk is simulated, in which case I/O must happen in a deterministic order.
     is_simulated: bool,
@@ -205,26 +204,22 @@ impl FjallStorage {
         Ok(())
     }
 
+    /// Makes every later snapshot a file, so that tests which visit each byte can use small ones.
+    #[cfg(test)]
+    pub(crate) const fn with_snapshot_files(mut self) -> Self {
+        self.database_body_bytes_max = 0;
+        self
+    }
+
     /// Returns what the database must hold of a snapshot that has been written or received.
     fn prepare_snapshot(&self, meta: SnapshotMeta) -> Result<StoredSnapshot, StorageError> {
         self.snapshots.complete(&meta)?;
-        if self.only_files || meta.size_bytes > DATABASE_BODY_BYTES_MAX {
+        if meta.size_bytes > self.database_body_bytes_max {
             self.snapshots.write_record(self.owner, &meta)?;
             return Ok(StoredSnapshot { meta, body: None });
         }
         let body = self.snapshots.read_whole(&meta)?;
         Ok(StoredSnapshot { meta, body: Some(body) })
-    }
-
-    /// Moves the latest snapshot's body from the database to a file, unless it is one already.
-    fn move_body_to_file(&mut self) -> Result<(), StorageError> {
-        let Some((meta, body)) = self.snapshots.in_memory() else { return Ok(()) };
-        self.snapshots.write(meta.last, Box::new(move |file| file.write_all(&body)))?;
-        self.snapshots.write_record(self.owner, &meta)?;
-        let snapshot = StoredSnapshot { meta, body: None };
-        let bounds = Bounds::from_shape(&self.shape);
-        self.commit(&Change::of_pointer(bounds, self.fence.record().hard_state, SnapshotPointer::Set(&snapshot)))?;
-        self.snapshots.make_current(snapshot)
     }
 
     /// Commits a batch to the database. If the `mark` file (the last acknowledged position) is due
@@ -346,13 +341,6 @@ impl Storage for FjallStorage {
 
     fn committed(&self) -> Option<Base> {
         Some(self.commit_bound.get())
-    }
-
-    fn allow_rollback(&mut self) -> Result<(), StorageError> {
-        self.usable_database()?;
-        self.only_files = true;
-        let moved = self.move_body_to_file();
-        self.poison_on_error(moved)
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {

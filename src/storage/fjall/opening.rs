@@ -392,7 +392,7 @@ impl Opening {
             snapshots: self.snapshots,
             shape: log.shape,
             min_free_bytes: self.min_free_bytes,
-            only_files: false,
+            database_body_bytes_max: super::DATABASE_BODY_BYTES_MAX,
             now: self.clock,
             loaded: Some(Loaded { recovered, notes: self.notes, store: self.owner.store }),
             failure: None,

@@ -133,17 +133,15 @@ fn file_that_a_crash_has_left_beside_the_recorded_body_is_removed() {
 }
 
 #[test]
-fn allowing_a_rollback_moves_the_body_to_a_file_and_keeps_later_ones_there() {
+fn small_snapshot_file_of_an_earlier_release_opens_and_the_next_goes_to_the_database() {
     let root = temp_root();
     let dir = root.path().join("node-1");
     let mut log = Log::default();
-    let meta = take(&mut open(&dir), &mut log, b"first");
-    open(&dir).allow_rollback().unwrap();
+    let meta = take(&mut open(&dir).with_snapshot_files(), &mut log, b"first");
     let mut store = open(&dir);
     assert_eq!((count_files(&dir), read_body(&store, &meta)), (1, b"first".to_vec()));
-    store.allow_rollback().unwrap();
     let meta = take(&mut store, &mut log, b"second");
-    assert_eq!((count_files(&dir), read_body(&store, &meta)), (1, b"second".to_vec()));
+    assert_eq!((count_files(&dir), read_body(&store, &meta)), (0, b"second".to_vec()));
 }
 
 #[test]
@@ -172,7 +170,6 @@ fn body_in_the_database_is_replaced_by_another_for_the_same_entry() {
     write_body(&store, second.last, b"second");
     assert_eq!((read_body(&store, &first), read_body(&store, &second)), (b"first".into(), b"second".into()));
     put(&mut store, &[log.take_snapshot(&second, 0)]);
-    store.allow_rollback().unwrap();
     drop(store);
     put(&mut open(&dir), &[log.take_snapshot(&second, 0)]);
     assert_eq!(count_files(&dir), 0);

@@ -358,7 +358,7 @@ fn fjall_store_passes_storage_contract_tests() {
     let options = || FjallOptions { min_free_bytes: 0, ..FjallOptions::default() };
     for form in crate::support::node_dirs::Form::BOTH {
         contract::check(crate::support::node_dirs::temp_root, |root, identity| {
-            form.apply(FjallStorage::open(&root.path().join("node"), identity, options())?)
+            Ok(form.apply(FjallStorage::open(&root.path().join("node"), identity, options())?))
         });
     }
 }

@@ -89,7 +89,7 @@ fn script() -> Vec<(Option<Vec<u8>>, Persist, Log)> {
 /// write. They are equal if no call to `persist` was interrupted.
 fn run(dir: &Path, budget: &Budget, form: Form) -> (Log, Log) {
     let mut acknowledged = Log::default();
-    let Ok(mut store) = open_with(dir, budget).and_then(|store| form.apply(store)) else {
+    let Ok(mut store) = open_with(dir, budget).map(|store| form.apply(store)) else {
         return (acknowledged.clone(), acknowledged);
     };
     for (body, write, after) in script() {
@@ -170,7 +170,6 @@ fn store_recovers_same_state_after_interrupted_open() {
     }
 }
 
-/// A body in the database is also interrupted while it moves to a file.
 fn check_interrupted_open(form: Form) {
     let root = temp_root();
     let template = fresh(root.path());
@@ -183,7 +182,7 @@ fn check_interrupted_open(form: Form) {
                 fs::remove_dir_all(dir.join("db")).unwrap();
             }
             let budget = Budget::new(changes, changes % 2 == 0);
-            let opened = open_with(&dir, &budget).and_then(|store| Form::File.apply(store)).is_ok();
+            let opened = open_with(&dir, &budget).is_ok();
             let recovered = recover(&dir);
             assert_eq!(recovered.quarantine.is_some(), lost, "after {changes} changes");
             assert_eq!(recovered.hard_state, log.hard_state);

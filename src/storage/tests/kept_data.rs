@@ -77,7 +77,7 @@ fn snapshot_is_kept_if_the_log_refers_to_an_older_one() {
     write_body(&store, older.last, b"small");
     put(&mut store, &[log.take_snapshot(&older, 5)]);
     let old_journal = journal_bytes(&dir);
-    let mut store = Form::File.apply(store).unwrap();
+    let mut store = store.with_snapshot_files();
     let newer = log.meta(15, BODY);
     write_body(&store, newer.last, BODY);
     put(&mut store, &[log.take_snapshot(&newer, 10), log.append(3, 2, 100)]);

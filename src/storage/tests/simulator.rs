@@ -295,7 +295,7 @@ impl Disk {
         let groups: Vec<_> = (0..=rng.below(GROUPS_MAX)).map(|_| group(rng, &mut log)).collect();
         let (jobs, queue) = mpsc::channel();
         let (reply, replies) = tokio::sync::mpsc::unbounded_channel();
-        let store = self.open(files).and_then(|store| form.apply(store)).unwrap();
+        let store = self.open(files).map(|store| form.apply(store)).unwrap();
         let groups = groups.into_iter();
         let observed = files.clone();
         let seen = Arc::clone(&history);

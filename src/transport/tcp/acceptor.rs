@@ -145,7 +145,6 @@ async fn receive(
 ) {
     // Give up if the peer has restarted and reconnected since this handshake.
     let Some(connection_id) = peer.open_inbound(&negotiated.peer) else { return };
-    peer.set_version(negotiated.version);
     // The peer may have gone back to a release that sends no condition.
     local.conditions.send_if_modified(|all| all.remove(&peer.id).is_some());
     reader.set_max_bytes(FRAME_BYTES_MAX);

@@ -10,14 +10,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use super::handshake::{
-    self, CONDITIONS_SINCE, HELLO_BYTES_MAX, HandshakeError, Negotiated, PROBES_SINCE, PeerRefusal,
-};
+use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, PeerRefusal};
 use super::peer::{DialError, Peer, increment};
 use super::redial::{Attempt, Backoff, CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, PAUSE_MAX};
 use super::{LocalNode, Shared};
 use crate::raft::rng::Rng;
-use crate::raft::{Envelope, MEMBERS_SINCE, NodeId, PeerResources};
+use crate::raft::{Envelope, NodeId, PeerResources};
 use crate::transport::address;
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
@@ -53,12 +51,11 @@ pub(crate) enum PeerFrame {
     Message(Envelope),
     /// Asks for a [`Pong`] with the same number.
     Ping(u64),
-    /// The `host:port` at which the sender reaches each of its peers. Added in peer protocol
-    /// version 3.
+    /// The `host:port` at which the sender reaches each of its peers.
     Addresses(Vec<(NodeId, String)>),
-    /// A probe that measures the link. Added in peer protocol version 6.
+    /// A probe that measures the link.
     Probe(Probe),
-    /// The sender's condition, first and whenever it changes. Added in peer protocol version 7.
+    /// The sender's condition, first and whenever it changes.
     Condition(PeerResources),
 }
 
@@ -180,7 +177,6 @@ async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Discon
         if !peer.is_current(&negotiated.peer) {
             return Disconnect::Failed(format!("{} restarted during the handshake", peer.id));
         }
-        peer.set_version(negotiated.version);
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.set_max_bytes(FRAME_BYTES_MAX);
         reader.set_seed(negotiated.seed);
@@ -196,7 +192,7 @@ async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Discon
             }
             _ = restarts.changed() => "the peer restarted".to_owned(),
             () = shared.exclusion.recheck_due() => "reconnecting to check the membership".to_owned(),
-            reason = exchange(shared, peer, local, negotiated.version, reader, writer) => reason,
+            reason = exchange(shared, peer, local, reader, writer) => reason,
         };
         let reason = format!("connection to {peer_address}: {reason}");
         return if started.elapsed() >= STABLE_AFTER {
@@ -303,17 +299,10 @@ async fn dial(
 }
 
 /// Sends queued messages and pings until the connection fails, and returns the reason.
-async fn exchange(
-    shared: &Shared,
-    peer: &Peer,
-    local: &LocalNode,
-    version: u16,
-    reader: FrameReader,
-    writer: FrameWriter,
-) -> String {
+async fn exchange(shared: &Shared, peer: &Peer, local: &LocalNode, reader: FrameReader, writer: FrameWriter) -> String {
     tokio::select! {
         reason = read_pongs(peer, reader) => reason,
-        reason = write_queue(shared, peer, local, version, writer) => reason,
+        reason = write_queue(shared, peer, local, writer) => reason,
     }
 }
 
@@ -332,7 +321,7 @@ async fn read_pongs(peer: &Peer, mut reader: FrameReader) -> String {
     }
 }
 
-async fn write_queue(shared: &Shared, peer: &Peer, local: &LocalNode, version: u16, mut writer: FrameWriter) -> String {
+async fn write_queue(shared: &Shared, peer: &Peer, local: &LocalNode, mut writer: FrameWriter) -> String {
     let mut ping_at = Instant::now();
     let mut pings = 0;
     let mut ping_deadline = pin!(sleep_until(ping_at));
@@ -344,8 +333,7 @@ async fn write_queue(shared: &Shared, peer: &Peer, local: &LocalNode, version: u
         // messages at every heartbeat.
         let condition = local.conditions.borrow().get(&shared.spec.node).copied();
         let batch = peer.send_queue.take_batch(BATCH_BYTES);
-        let mut probes = peer.send_queue.take_probes();
-        probes.retain(|_| version >= PROBES_SINCE);
+        let probes = peer.send_queue.take_probes();
         let corrupted = peer.send_queue.take_corrupted().filter(|envelope| envelope.epoch == epoch);
         // If probes are about to be sent, send the next ping with them, up to half an interval
         // early. A separate socket write would wake the peer a second time.
@@ -368,23 +356,18 @@ async fn write_queue(shared: &Shared, peer: &Peer, local: &LocalNode, version: u
         let before = writer.bytes();
         let written = timeout(WRITE_TIMEOUT, async {
             if let Some(condition) = condition
-                && version >= CONDITIONS_SINCE
                 && sent_condition.replace(condition) != Some(condition)
             {
                 writer.feed(&PeerFrame::Condition(condition)).await?;
             }
             // Skip messages that were queued in an earlier epoch, before this node restarted.
             for envelope in batch.into_iter().filter(|envelope| envelope.epoch == epoch) {
-                let Some(message) = envelope.message.for_version(version) else { continue };
-                let envelope = Envelope { message, ..envelope };
                 match writer.feed(&PeerFrame::Message(envelope)).await {
                     Err(FrameError::TooLong { .. } | FrameError::Value(_)) => increment(&peer.counts.unfit, 1),
                     result => result?,
                 }
             }
-            if let Some(envelope) = corrupted
-                .and_then(|envelope| Some(Envelope { message: envelope.message.for_version(version)?, ..envelope }))
-            {
+            if let Some(envelope) = corrupted {
                 writer.feed_corrupted(&PeerFrame::Message(envelope)).await?;
             }
             for probe in probes {
@@ -393,7 +376,7 @@ async fn write_queue(shared: &Shared, peer: &Peer, local: &LocalNode, version: u
             if is_ping_due {
                 writer.feed(&PeerFrame::Ping(pings)).await?;
                 let addresses = shared.roster.addresses();
-                if version >= MEMBERS_SINCE && addresses != sent_addresses {
+                if addresses != sent_addresses {
                     sent_addresses.clone_from(&addresses);
                     writer.feed(&PeerFrame::Addresses(addresses)).await?;
                 }

@@ -19,7 +19,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::raft::{Epoch, Incarnation, NodeId, VERSION};
+use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 use crate::util::mutants::mutant;
@@ -29,13 +29,10 @@ use crate::util::text::is_safe;
 pub const MAGIC: [u8; 8] = *b"RAFTPEER";
 
 /// The oldest and the newest peer protocol version that this build supports.
-pub const VERSIONS: (u16, u16) = (1, CONDITIONS_SINCE);
+pub const VERSIONS: (u16, u16) = (7, 7);
 
-/// The first peer protocol version with link probes. This version did not change the log format.
-pub(crate) const PROBES_SINCE: u16 = VERSION + 1;
-
-/// The first peer protocol version in which nodes send their condition. It changed no format either.
-pub(crate) const CONDITIONS_SINCE: u16 = PROBES_SINCE + 1;
+/// What to do about a peer without a common version. Releases up to 0.7.0 have that flag.
+pub(super) const VERSION_ADVICE: &str = "run the same release on both nodes, without --wire-version";
 
 /// Longest frame of a handshake, in bytes.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -195,10 +192,8 @@ impl PeerRefusal {
         let peer_at_address = format!("{peer} at {address}");
         match self {
             Self::NotAPeer => format!("{address} does not speak the peer protocol: check --peers for {peer}"),
-            Self::Version { supported: (oldest, newest) } => {
-                format!(
-                    "{peer_at_address} supports none of the peer protocol versions {oldest} to {newest}: run compatible releases"
-                )
+            Self::Version { .. } => {
+                format!("{peer_at_address} speaks another version of the peer protocol: {VERSION_ADVICE}")
             }
             Self::Cluster => format!(
                 "{peer_at_address} belongs to another cluster: check --data-dir on both nodes, and that both were \
@@ -260,12 +255,7 @@ impl PeerRefusal {
                     "{peer_at_address} does not understand this node: check that this is its --listen address, not its --control address"
                 )
             }
-            Self::Version { supported: (oldest, newest) } => format!(
-                "{peer_at_address} supports peer protocol versions {oldest} to {newest}, but this node supports {} to {}: run \
-                 compatible releases",
-                VERSIONS.0, VERSIONS.1
-            ),
-            Self::Cluster | Self::WrongNode { .. } => self.explain_refused_peer(peer, address),
+            Self::Version { .. } | Self::Cluster | Self::WrongNode { .. } => self.explain_refused_peer(peer, address),
             Self::NotAMember => {
                 format!("{peer_at_address} does not recognize this node as a member: check --id here and --peers there")
             }
@@ -397,8 +387,7 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
             // This refusal rejects the peer's data directory, which makes the peer stop serving.
             // The peer therefore needs proof that the refusal is not a replay, so echo its nonce.
             //
-            // Ignore send errors. A peer that runs an older release may already have closed the
-            // connection.
+            // Ignore send errors. The peer may already have closed the connection.
             let _ = writer.send(&NonceProof::Echo(theirs.nonce)).await;
         }
         return Err(HandshakeError::RefusedHere(refusal));

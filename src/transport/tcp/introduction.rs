@@ -10,10 +10,12 @@
 use tokio::time::error::Elapsed;
 use tokio::time::timeout;
 
-use super::handshake::{HELLO_BYTES_MAX, HandshakeError, HelloReply, MAGIC, PeerHello, PeerRefusal, VERSIONS};
+use super::handshake::{
+    HELLO_BYTES_MAX, HandshakeError, HelloReply, MAGIC, PeerHello, PeerRefusal, VERSION_ADVICE, VERSIONS,
+};
 use super::node_info::NodeInfo;
 use super::redial::HANDSHAKE_TIMEOUT;
-use crate::raft::{Epoch, MEMBERS_SINCE, NodeId};
+use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, frames};
 use crate::transport::net::{Net, Wire};
 use crate::transport::tls::Tls;
@@ -37,7 +39,7 @@ fn request(node: NodeId, listen: &str) -> PeerHello {
     info.listens = Some(listen.to_owned());
     PeerHello {
         magic: MAGIC,
-        versions: (MEMBERS_SINCE, VERSIONS.1),
+        versions: VERSIONS,
         cluster: 0,
         from: node,
         to: NodeId(0),
@@ -65,8 +67,8 @@ pub(crate) async fn request_cluster_id(
                 format!("{node} is or was already a member: a new node needs an id that was never used")
             }
             PeerRefusal::Certificate => format!("the certificate of this node does not belong to {node}"),
-            PeerRefusal::Version { supported } if supported.1 < MEMBERS_SINCE => {
-                format!("the node at {address} runs a release that does not support joining: upgrade it first")
+            PeerRefusal::Version { .. } => {
+                format!("the node at {address} speaks another version of the peer protocol: {VERSION_ADVICE}")
             }
             _ => format!(
                 "{address} did not respond as a peer: --join takes the peer address of a node (its --listen), \

@@ -23,7 +23,7 @@ mod send_queue;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
@@ -42,7 +42,7 @@ use super::probes::{ClockReading, LinkMeasurements, Probe};
 use super::tls::Tls;
 use super::{Dropped, Link, cluster_id};
 use crate::model::sent::{SENT_RETENTION, SentMessage};
-use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId, VERSION};
+use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId};
 use crate::util::mutants::mutant;
 use crate::util::random;
 use crate::util::sync::lock;
@@ -104,8 +104,6 @@ pub struct TcpSpec {
     pub settings: Vec<(String, String)>,
     /// This node's raft-tui version.
     pub release: String,
-    /// The newest peer protocol version that this node offers.
-    pub version: u16,
 }
 
 /// The recorded identity of a peer.
@@ -230,7 +228,7 @@ impl LocalNode {
         }
         PeerHello {
             magic: MAGIC,
-            versions: (shared.oldest_version.load(Relaxed), shared.spec.version),
+            versions: VERSIONS,
             cluster: shared.spec.cluster,
             from: shared.spec.node,
             to,
@@ -257,8 +255,6 @@ struct Shared {
     /// Why this node has halted, and whether that was a safety violation.
     halt: OnceLock<(String, bool)>,
     malformed: AtomicU64,
-    /// The oldest peer protocol version that can represent everything in this node's log.
-    oldest_version: AtomicU16,
     /// The id, alarm text and time of recent connection attempts by non-members, oldest first.
     non_members: Mutex<VecDeque<(NodeId, String, Instant)>>,
     /// The local node, or `None` while it is detached from the transport.
@@ -498,7 +494,6 @@ pub async fn open(spec: TcpSpec) -> Result<Peers, TcpError> {
         committed: Mutex::default(),
         halt: OnceLock::new(),
         malformed: AtomicU64::new(0),
-        oldest_version: AtomicU16::new(VERSIONS.0),
         non_members: Mutex::default(),
         local: Mutex::default(),
         tasks: Mutex::new(JoinSet::new()),
@@ -522,7 +517,6 @@ impl Peers {
     /// configuration changes, and about once a second so that removed members eventually expire.
     pub(crate) fn apply_configuration(&self, configuration: &Configuration) {
         let shared = self.shared();
-        self.require_version(configuration.version());
         let roster::Changes { added, removed, promoted } = shared.roster.apply_configuration(configuration);
         for peer in &added {
             shared.spawn_dialer(peer);
@@ -543,12 +537,6 @@ impl Peers {
         *lock(&self.shared().committed) = Some(configuration.clone());
     }
 
-    /// From now on, refuses peers that do not support protocol version `version`. They could not
-    /// read this node's log or state.
-    pub(crate) fn require_version(&self, version: u16) {
-        self.shared().oldest_version.fetch_max(version, Relaxed);
-    }
-
     /// Returns the known addresses of the other members.
     pub(crate) fn addresses(&self) -> BTreeMap<NodeId, String> {
         let roster = &self.shared().roster;
@@ -563,16 +551,6 @@ impl Peers {
     /// Returns whether a connection to or from a peer is open.
     pub(crate) fn is_connected(&self, peer: NodeId) -> bool {
         self.shared().roster.get(peer).is_some_and(|peer| peer.is_connected())
-    }
-
-    /// Returns the log format version that each connected peer can read.
-    pub(crate) fn versions(&self) -> BTreeMap<NodeId, u16> {
-        let peers = self.shared().roster.all();
-        peers
-            .iter()
-            .filter(|peer| peer.is_connected())
-            .filter_map(|peer| Some((peer.id, peer.version()?.min(VERSION))))
-            .collect()
     }
 
     /// Connects the node to the network after a start or restart, closing any earlier connections.
@@ -669,12 +647,11 @@ impl Peers {
         self.shared().delay_line.lock().take_drops()
     }
 
-    /// Returns the link measurements for each peer that supports probes.
+    /// Returns the link measurements for each peer.
     pub(crate) fn link_measurements(&self) -> Vec<LinkMeasurements> {
         let now_us = self.shared().spec.clock.now().as_micros();
         let peers = self.shared().roster.all();
-        let probed = peers.iter().filter(|peer| peer.supports_probes());
-        probed.filter_map(|peer| peer.prober().measurements(peer.id, now_us)).collect()
+        peers.iter().filter_map(|peer| peer.prober().measurements(peer.id, now_us)).collect()
     }
 
     /// Returns for each peer how many round trips were late.

@@ -5,7 +5,7 @@
 use std::collections::VecDeque;
 use std::mem::Discriminant;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU16, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
 use super::directory::{ConfiguredAddress, Route};
-use super::handshake::{PROBES_SINCE, PeerHello, PeerRefusal};
+use super::handshake::{PeerHello, PeerRefusal};
 use super::incarnation::{Comparison, PeerIdentity};
 use super::node_info::NodeInfo;
 use super::send_queue::SendQueue;
@@ -137,8 +137,6 @@ pub(super) struct Peer {
     reached_at: Mutex<Option<String>>,
     /// The task that dials the peer.
     dialer: Mutex<Option<AbortHandle>>,
-    /// The last negotiated protocol version, or 0 before the first handshake.
-    version: AtomicU16,
     pub(super) counts: PeerCounts,
     pub(super) send_queue: SendQueue,
     /// Notified to skip the reconnection delay, for example when the peer has connected to this
@@ -177,7 +175,6 @@ impl Peer {
             route: watch::Sender::new(route),
             reached_at: Mutex::default(),
             dialer: Mutex::default(),
-            version: AtomicU16::new(0),
             counts: PeerCounts::default(),
             send_queue: SendQueue::default(),
             dial_now: Notify::new(),
@@ -240,15 +237,6 @@ impl Peer {
         *bypassed = Some(Bypass { configured, is_logged: true, alarm: is_alarm.then_some(advice) });
     }
 
-    /// Returns the last negotiated protocol version.
-    pub(super) fn version(&self) -> Option<u16> {
-        Some(self.version.load(Relaxed)).filter(|version| *version > 0)
-    }
-
-    pub(super) fn set_version(&self, version: u16) {
-        self.version.store(version, Relaxed);
-    }
-
     /// Stores the task that dials the peer, so that [`Self::close`] can abort it.
     pub(super) fn set_dialer(&self, dialer: AbortHandle) {
         *lock(&self.dialer) = Some(dialer);
@@ -267,11 +255,6 @@ impl Peer {
     pub(super) fn to_record(&self) -> Option<KnownPeer> {
         let (store, incarnation) = lock(&self.incarnation).recorded()?;
         Some(KnownPeer { node: self.id, store, control: self.control()?, incarnation })
-    }
-
-    /// Whether the peer's protocol version supports probes. True while the version is unknown.
-    pub(super) fn supports_probes(&self) -> bool {
-        self.version().is_none_or(|version| version >= PROBES_SINCE)
     }
 
     pub(super) fn prober(&self) -> MutexGuard<'_, Prober> {

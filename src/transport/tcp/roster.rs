@@ -261,7 +261,7 @@ impl Receivers for Arc<Roster> {
 
     fn probes(&mut self, now: ClockReading, rules: &Rules, probe_all_links: bool) -> Vec<ProbeOnLink> {
         let mut probes = Vec::new();
-        for peer in self.all().into_iter().filter(|peer| peer.supports_probes()) {
+        for peer in self.all() {
             for _ in 0..probes_due(rules, self.node, peer.id, probe_all_links) {
                 let probe = peer.prober().next_probe(now, rules.is_cut(peer.id, self.node));
                 probes.push(ProbeOnLink { from: self.node, to: peer.id, probe });

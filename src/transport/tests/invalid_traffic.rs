@@ -220,7 +220,7 @@ async fn repeated_handshake_failures_raise_one_alarm_per_cause() {
         }
     }
     let both =
-        || one.has_alarm("belongs to another cluster") && one.has_alarm("supports none of the peer protocol versions");
+        || one.has_alarm("belongs to another cluster") && one.has_alarm("speaks another version of the peer protocol");
     until_async("both alarms are raised", both).await;
     assert_eq!(one.peers.alarms().len(), 2, "{:?}", one.peers.alarms());
     assert_unharmed(one, two).await;

@@ -278,7 +278,7 @@ fn incoming_peer_with_incompatible_version_is_refused() {
     until(&mut sim, 5, "the handshake ends", || result.lock().unwrap().is_some());
     let refusal = PeerRefusal::Version { supported: VERSIONS };
     assert_eq!(*result.lock().unwrap(), Some(Err(format!("refused by the peer: {refusal:?}"))));
-    until(&mut sim, 5, "n1 raises an alarm", || one.has_alarm("run compatible releases"));
+    until(&mut sim, 5, "n1 raises an alarm", || one.has_alarm("run the same release"));
     assert_eq!(one.count(N2), 0);
 }
 
@@ -296,13 +296,7 @@ fn alarm_is_raised_when_dialed_peer_has_incompatible_version() {
             assert!(result.is_err());
         }
     });
-    let theirs = NEWER;
-    let ours = VERSIONS;
-    let alarm = format!(
-        "supports peer protocol versions {} to {}, but this node supports {} to {}",
-        theirs.0, theirs.1, ours.0, ours.1
-    );
-    until(&mut sim, 5, "n1 raises an alarm", || one.has_alarm(&alarm));
+    until(&mut sim, 5, "n1 raises an alarm", || one.has_alarm("speaks another version of the peer protocol"));
     assert!(!one.is_connected(N2));
 }
 

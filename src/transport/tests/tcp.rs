@@ -23,7 +23,7 @@ use crate::support::wire::{
 };
 use crate::transport::faults::{LinkRule, Links, Rules};
 use crate::transport::net::{Net as _, Tcp};
-use crate::transport::tcp::handshake::{HandshakeError, PROBES_SINCE, PeerHello, PeerRefusal, VERSIONS};
+use crate::transport::tcp::handshake::{HandshakeError, PeerHello, PeerRefusal, VERSIONS};
 use crate::transport::tcp::introduction::{check_bootstrap, request_cluster_id};
 use crate::transport::tcp::{KnownPeer, KnownPeers, QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX, TcpSpec, open};
 
@@ -623,34 +623,20 @@ async fn removed_member_can_still_connect_to_peers() {
 }
 
 #[tokio::test]
-async fn peer_protocol_version_is_reported_only_while_connected() {
-    let book = AddressBook::default();
-    let one = Endpoint::plain(&book, N1).await;
-    assert_eq!(one.peers.versions(), BTreeMap::new());
-    let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-    let old = handshake_as(wire, PeerHello { versions: (1, 3), ..hello(N2, N1) }).await.unwrap();
-    until_async("the version is known", || one.peers.versions() == BTreeMap::from([(N2, 3)])).await;
-    drop(old);
-    until_async("the version is forgotten", || one.peers.versions().is_empty()).await;
-}
-
-#[tokio::test]
-async fn peer_is_refused_if_its_version_cannot_read_the_log() {
-    let book = AddressBook::default();
-    let one = Endpoint::plain(&book, N1).await;
+async fn peer_of_an_older_protocol_is_refused_with_advice() {
+    let one = Endpoint::plain(&AddressBook::default(), N1).await;
     let address = one.peers.address().to_string();
     let connect = async |newest| {
         let wire = Tcp.dial(&address).await.unwrap();
         handshake_as(wire, PeerHello { versions: (1, newest), ..hello(N2, N1) }).await.map(drop)
     };
-    one.peers.apply_configuration(&changed(5, &[MemberChange::Demote(N3)]));
-    for needed in [3, 4] {
-        one.peers.require_version(needed);
-        let refused = connect(needed - 1).await;
-        let expected = PeerRefusal::Version { supported: (needed, VERSIONS.1) };
+    for newest in 1..7 {
+        let refused = connect(newest).await;
+        let expected = PeerRefusal::Version { supported: VERSIONS };
         assert!(matches!(&refused, Err(HandshakeError::RefusedThere(refusal)) if *refusal == expected), "{refused:?}");
-        assert!(connect(needed).await.is_ok());
     }
+    until_async("n1 raises an alarm", || one.has_alarm("without --wire-version")).await;
+    assert!(connect(7).await.is_ok(), "release 0.7.0 should be accepted");
 }
 
 #[tokio::test]
@@ -667,7 +653,7 @@ async fn moved_node_is_dialed_at_new_address() {
 }
 
 #[tokio::test]
-async fn probes_detect_cut_links_and_are_not_sent_to_old_releases() {
+async fn probes_detect_cut_links() {
     let (_book, one, two, three) = three_connected_nodes().await;
     let link =
         |endpoint: &Endpoint, peer| endpoint.peers.link_measurements().into_iter().find(|link| link.peer == peer);
@@ -681,13 +667,6 @@ async fn probes_detect_cut_links_and_are_not_sent_to_old_releases() {
     until_async("n1 learns of the loss", || link(&one, N2).unwrap().lost_to.lost >= 2).await;
     assert_eq!(link(&one, N2).unwrap().lost_from.lost, 0);
     assert!(link(&two, N1).unwrap().lost_from.lost >= 2);
-
-    drop(three);
-    until_async("n3 is disconnected", || !one.is_connected(N3)).await;
-    let wire = Tcp.dial(&one.peers.address().to_string()).await.unwrap();
-    let versions = (1, PROBES_SINCE - 1);
-    let _old = handshake_as(wire, PeerHello { versions, epoch: Epoch(2), boot: 9, ..hello(N3, N1) }).await.unwrap();
-    until_async("n3 is no longer probed", || link(&one, N3).is_none()).await;
 }
 
 #[tokio::test]

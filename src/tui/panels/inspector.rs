@@ -369,11 +369,7 @@ fn raft_fields(status: &Status) -> Vec<(&'static str, String)> {
         ("terms", describe_terms(status)),
         ("memory", format!("log {}, not committed {}", size(status.log_bytes), size(status.uncommitted_bytes))),
         ("reads", format!("{} waiting", status.pending_reads)),
-        ("log", format!("entries up to version {}", status.log_version.version)),
     ];
-    if let Some(node) = status.log_version.waits_for {
-        fields.push(("", format!("newer ones wait for {node}")));
-    }
     if !status.refusals.is_empty() {
         fields.push(("refused", format!("by {}", format_node_ids(&status.refusals))));
     }

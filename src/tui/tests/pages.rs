@@ -153,7 +153,7 @@ fn node_page_scrolls_to_all_reported_values() {
         seen += &screen.text();
         screen.keys("<pgdn>");
     }
-    for wanted in ["reported", "voters n1 n2 n3", "waiting", "entries up to version", "last known", "no loss"] {
+    for wanted in ["reported", "voters n1 n2 n3", "waiting", "last known", "no loss"] {
         assert!(seen.contains(wanted), "{wanted}: {seen}");
     }
 }

@@ -8,7 +8,8 @@ use raft_tui::cli::commands::node::NodeFile;
 use serde_json::Value;
 
 use super::{RELEASES, fixture, run};
-use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::nodes::Nodes;
+use crate::support::ports::free_port;
 use crate::support::terminal::Terminal;
 
 /// The releases that have a recorder and routes.
@@ -169,6 +170,22 @@ fn node_settings_from_old_releases_are_all_parsed() {
             format!("{:?}", NodeFile::parse(Path::new("node.toml"), text).expect("the file should parse").values);
         // Add one for the `[peers]` table, which is not counted in `keys`.
         assert_eq!(settings.matches(": Some(").count() + settings.matches(": true").count(), keys + 1, "{settings}");
+    }
+}
+
+#[test]
+fn wire_version_in_a_settings_file_only_gets_a_warning() {
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
+    let [listen, control] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port()));
+    for value in ["5", "7", "'newest'"] {
+        let settings = format!(
+            "id = 1\ndata-dir = 'data'\nlisten = '{listen}'\ncontrol = '{control}'\npeers = '1={listen}'\n\
+             bootstrap = true\nwire-version = {value}\n"
+        );
+        fs::write(directory.path().join("node.toml"), settings).expect("the file should be writable");
+        let output = run(directory.path(), &["node", "--config", "node.toml", "--check"], "");
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && errors.contains("`wire-version` has no effect"), "{output:?}");
     }
 }
 

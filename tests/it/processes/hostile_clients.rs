@@ -16,7 +16,7 @@ use raft_tui::model::{PeerTraffic, grammar};
 use raft_tui::node::ClientOutcome;
 use raft_tui::raft::rng::Rng;
 use raft_tui::raft::status::Status;
-use raft_tui::raft::{Epoch, NodeId, Term, VERSION};
+use raft_tui::raft::{Epoch, NodeId, Term};
 use raft_tui::server::control::protocol::{ControlReply, ControlRequest, FromConsole, NodeState, SubscriptionLevel};
 use raft_tui::transport::net::{Net as _, Tcp};
 use raft_tui::transport::tcp::handshake::{HandshakeError, PeerHello, PeerRefusal};
@@ -301,10 +301,7 @@ async fn converged(controls: &[u16], index: u64) -> Vec<NodeState> {
         }
         let applied = states[0].status().map_or(0, |status| status.applied.0);
         let is_caught_up = |node_state: &NodeState| {
-            node_state.status().is_some_and(|status| {
-                let raised = status.configuration.log_version() == VERSION;
-                status.applied.0 == applied && status.leader.is_some() && raised
-            })
+            node_state.status().is_some_and(|status| status.applied.0 == applied && status.leader.is_some())
         };
         if applied >= index && states.iter().all(is_caught_up) {
             return Ok(states);

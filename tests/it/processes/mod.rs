@@ -68,7 +68,6 @@ mod three_processes;
 mod timed_crash;
 mod token_file;
 mod unix;
-mod upgrade;
 mod verdicts;
 mod walkthroughs;
 mod watching;

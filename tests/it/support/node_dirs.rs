@@ -29,7 +29,9 @@ pub fn temp_root() -> tempfile::TempDir {
 }
 
 pub fn options() -> FjallOptions {
-    FjallOptions { min_free_bytes: 0, ..FjallOptions::default() }
+    let mut options = FjallOptions::default();
+    options.min_free_bytes = 0;
+    options
 }
 
 pub fn try_open(dir: &Path) -> Result<FjallStorage, StorageError> {
@@ -40,7 +42,7 @@ pub fn open(dir: &Path) -> FjallStorage {
     try_open(dir).expect("the store should open")
 }
 
-/// Where a store keeps the bodies of small snapshots. Large ones are always files.
+/// Where a store keeps the body of a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
     Database,
@@ -49,17 +51,6 @@ pub enum Form {
 
 impl Form {
     pub const BOTH: [Self; 2] = [Self::Database, Self::File];
-
-    pub fn apply(self, mut store: FjallStorage) -> Result<FjallStorage, StorageError> {
-        if self == Self::File {
-            store.allow_rollback()?;
-        }
-        Ok(store)
-    }
-
-    pub fn open(self, dir: &Path) -> FjallStorage {
-        self.apply(open(dir)).expect("the store should take this form")
-    }
 }
 
 pub fn load_all(dir: &Path) -> Loaded {

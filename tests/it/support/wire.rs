@@ -107,7 +107,6 @@ pub fn spec(net: impl Net, node: NodeId) -> TcpSpec {
         seeds: Vec::new(),
         settings: Vec::new(),
         release: "0.1.0".to_owned(),
-        version: VERSIONS.1,
     }
 }
 

@@ -94,13 +94,14 @@ async fn server_outlasts_a_full_volume_and_starts_despite_its_leftovers() -> Tes
 async fn outlast_a_full_volume(form: Form) -> TestResult {
     let volume = Volume::new("size=300m");
     let addresses = free_addresses();
-    let mut server = single_server(&volume, &addresses).snapshot_entries(1);
-    if form == Form::File {
-        server = server.wire_version(7);
-    }
+    let server = single_server(&volume, &addresses).snapshot_entries(1);
     let (mut handle, mut running) = start(server.clone().bootstrap(true)).await?;
     let client = handle.client().await?;
-    set(&client, 0).await?;
+    // Three values outgrow the database.
+    let keys = if form == Form::File { 3 } else { 1 };
+    for number in 0..keys {
+        set(&client, 10 + number).await?;
+    }
 
     // A disk that fills in the middle of a write halts the node, so let the snapshots finish.
     let shell = Shell::new();
@@ -117,7 +118,7 @@ async fn outlast_a_full_volume(form: Form) -> TestResult {
     shell.expect(&format!("raft-tui why refusals --endpoints {}", addresses[1]), 0, &["out of disk space"]);
     shell.expect(&check, 2, &["CRITICAL", "until space is added"]);
     assert_eq!(set(&client, 1).await.map_err(|error| error.kind()), Err(ErrorKind::NoSpace));
-    assert_eq!(list(&client).await?.len(), 1);
+    assert_eq!(list(&client).await?.len(), keys);
     std::fs::remove_file(volume.path.join("other"))?;
     retry_async(async || set(&client, 1).await).await;
 
@@ -127,7 +128,7 @@ async fn outlast_a_full_volume(form: Form) -> TestResult {
         volume.fill_with(&format!("data/snap/{leftover}"), left)?;
         (handle, running) = start(server.clone()).await?;
         let client = handle.client().await?;
-        assert_eq!(list(&client).await?.len(), 2, "{leftover}");
+        assert_eq!(list(&client).await?.len(), keys + 1, "{leftover}");
         set(&client, 1).await?;
     }
     Ok(())

@@ -123,8 +123,8 @@ impl<'de> Deserialize<'de> for PeerList {
 #[derive(Clone, Debug, Default)]
 pub struct NodeFile {
     pub values: NodeArguments,
-    /// A warning for each relative path that was resolved against the working directory. Such paths
-    /// are normally relative to the settings file.
+    /// Warnings about ignored keys, and about relative paths that were resolved against the working
+    /// directory instead of the settings file.
     pub warnings: Vec<String>,
     path: PathBuf,
     text: String,
@@ -135,6 +135,9 @@ impl NodeFile {
     pub(crate) fn read(path: &Path) -> Result<Self, ConfigError> {
         let mut config = Self::parse(path, read_settings_file(path)?)?;
         let mut values = config.values.clone();
+        if values.wire_version.is_some() {
+            config.warnings.push(format!("{}: `wire-version` has no effect: remove it", path.display()));
+        }
         for (key, setting) in values.paths_mut() {
             let Some(written) = setting else { continue };
             if written.as_os_str().is_empty() {

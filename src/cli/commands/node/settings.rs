@@ -21,7 +21,6 @@ use crate::model::{Pace, values};
 use crate::raft::NodeId;
 use crate::server::{NodeConfig, Timing, TlsFiles, host};
 use crate::transport::address::{self, Purpose};
-use crate::transport::tcp::handshake::VERSIONS;
 use crate::util::text::sanitize_str;
 
 pub(crate) const DEFAULT_CLUSTER_NAME: &str = "demo";
@@ -142,10 +141,9 @@ pub struct NodeArguments {
     #[arg(long, value_name = "ENTRIES")]
     snapshot_entries: Option<u64>,
 
-    /// Highest peer protocol version to use, to allow a rollback; see docs/reference/compatibility.md
-    /// [default: the newest]
-    #[arg(long, value_name = "VERSION")]
-    wire_version: Option<u16>,
+    /// Files of earlier releases may have this key. It has no effect.
+    #[arg(skip)]
+    pub(super) wire_version: Option<serde::de::IgnoredAny>,
 
     /// Random seed for election timeouts and faults [default: random]
     #[arg(long, value_name = "NUMBER")]
@@ -342,7 +340,6 @@ impl Sources<'_> {
             token_file: self.get(|args| &args.token_file),
             tls: self.tls(id)?,
             insecure: self.is_on("insecure-i-know", |args| args.insecure_i_know),
-            wire_version: self.wire_version()?,
             metrics: self.parse("--metrics", |args| &args.metrics, |text| parse::address(text))?,
             ..defaults
         })
@@ -353,18 +350,6 @@ impl Sources<'_> {
             address::check(text.trim(), Purpose::Advertise).map(|()| address::with_brackets(text.trim()))
         };
         self.parse("--advertise-control", |args| &args.advertise_control, check)
-    }
-
-    fn wire_version(&self) -> Result<Option<u16>, ConfigError> {
-        let (oldest, newest) = VERSIONS;
-        let check = |version: &u16| {
-            if (oldest..=newest).contains(version) {
-                Ok(*version)
-            } else {
-                Err(format!("must be {oldest} to {newest}"))
-            }
-        };
-        self.parse("--wire-version", |args| &args.wire_version, check)
     }
 
     /// Parses `--election-timeout` and `--heartbeat`. If both are set and they conflict, the error

@@ -319,7 +319,6 @@ impl Inner {
             tail: report.tail,
             data: report.data,
             histograms: report.histograms,
-            required_version: report.present_version,
             notes: report.notes,
             alarms: unsynced.and_then(driver::slow_disk).into_iter().collect(),
             sizes: report.sizes,

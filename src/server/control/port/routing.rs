@@ -20,7 +20,6 @@ pub(super) struct Routing {
     members: Vec<Member>,
     configuration: Configuration,
     is_configuration_committed: bool,
-    log_version: u16,
     has_refused_directory: bool,
 }
 
@@ -33,7 +32,6 @@ impl Routing {
             members: state.members.clone(),
             configuration: status.configuration.clone(),
             is_configuration_committed: status.commit >= status.configuration.index(),
-            log_version: status.log_version.version,
             has_refused_directory: (0..state.alarms.len())
                 .any(|index| matches!(state.alarm_kind(index).0, AlarmKind::DataDirectory | AlarmKind::Duplicate)),
         })
