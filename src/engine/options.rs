@@ -13,7 +13,7 @@ use super::polled::tls::ClientTls;
 use super::secret::{self, Clearance, Origin, Protection, Secret};
 use crate::model::Access;
 use crate::raft::NodeId;
-use crate::util::text::{absolute_shell_path, shell_word};
+use crate::util::text::{absolute_shell_path, shell_word, without_bom};
 
 /// The names of the environment variables that an engine's own command-line client reads. A field
 /// is empty if the client has no such variable.
@@ -173,7 +173,8 @@ impl EngineOptions {
     /// characters. This rejects raft-tui's own token files, whose secrets must not be sent to an
     /// external engine.
     pub(crate) fn parse_token(text: &str) -> Option<Secret> {
-        let token = text.trim_start_matches('\u{feff}').trim().lines().next()?.trim();
+        // A variable that is set with `$(cat FILE)` keeps the file's byte order mark.
+        let token = without_bom(text).trim().lines().next()?.trim();
         token.bytes().all(|byte| byte.is_ascii_graphic()).then(|| Secret::new(token.to_owned()))
     }
 

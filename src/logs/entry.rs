@@ -168,6 +168,7 @@ fn more_complete(outer: Option<Timestamp>, inner: Option<Timestamp>) -> Option<T
 
 impl<'a> Entry<'a> {
     fn parse(text: &'a str) -> Self {
+        // Concatenated files have byte order marks in the middle.
         let text = without_bom(text);
         // journald's export format has one field on each line.
         let text = text.strip_prefix("MESSAGE=").unwrap_or(text);

@@ -517,7 +517,7 @@ fn read_roots(path: &Path) -> Result<RootCertStore, TlsError> {
 }
 
 fn read_secret(path: &Path) -> Result<Vec<u8>, TlsError> {
-    secrets::read(path).map_err(|error| match error {
+    secrets::read(path).map(|decoded| decoded.lossy.into_bytes()).map_err(|error| match error {
         SecretFileError::Io(source) => TlsError::Read { path: path.to_owned(), source },
         SecretFileError::Insecure(reason) => TlsError::InsecureKey { path: path.to_owned(), reason },
     })
@@ -540,8 +540,11 @@ pub(crate) fn parse_key(path: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static
 /// Describes the contents of a file that lacks the expected PEM section, for an error message.
 fn missing_pem(bytes: &[u8]) -> &'static str {
     let text = String::from_utf8_lossy(bytes);
-    match bytes {
-        [0x30, 0x81..=0x83, ..] => "it is in a binary format such as DER or PKCS#12, so convert it with openssl",
+    match text {
+        // DER begins with the byte 0x30 and a length that is not valid UTF-8.
+        _ if text.starts_with("0\u{fffd}") => {
+            "it is in a binary format such as DER or PKCS#12, so convert it with openssl"
+        }
         _ if text.contains("CERTIFICATE REQUEST-") => "it holds a signing request, which a CA must sign first",
         _ if text.contains("BEGIN CERTIFICATE-") => "it holds a certificate",
         _ if text.contains("PRIVATE KEY-") => "it holds a private key",
@@ -553,7 +556,9 @@ const CERTIFICATE: &str = "certificate";
 const KEY: &str = "private key";
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    input::read(path, input::CREDENTIALS).map_err(|source| TlsError::Read { path: path.to_owned(), source })
+    let decoded =
+        input::read(path, input::CREDENTIALS).map_err(|source| TlsError::Read { path: path.to_owned(), source })?;
+    Ok(decoded.lossy.into_bytes())
 }
 
 fn no_certificate(path: &Path, reason: &dyn fmt::Display) -> TlsError {

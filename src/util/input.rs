@@ -12,8 +12,9 @@ use std::os::unix::fs::{FileTypeExt as _, MetadataExt as _};
 use std::path::Path;
 use std::sync::Mutex;
 
+use encoding_rs::{Encoding, UTF_8};
+
 use super::sync::lock;
-use super::text::BOM;
 use super::units::exact_size;
 
 /// The maximum size of one kind of input. `docs/reference/limits.md` lists them.
@@ -103,63 +104,76 @@ pub(crate) fn read_caching_pipes<E>(path: &Path, read: impl FnOnce() -> Result<V
     Ok(bytes)
 }
 
-/// Reads a whole file and [`normalize`]s it.
-pub(crate) fn read(path: &Path, limit: InputLimit) -> io::Result<Vec<u8>> {
-    read_caching_pipes(path, || read_rest(&open(path)?, limit, Vec::new()).map(normalize))
+/// Reads a whole file and [`decode`]s it.
+pub(crate) fn read(path: &Path, limit: InputLimit) -> io::Result<Decoded> {
+    decode(&read_caching_pipes(path, || read_rest(&open(path)?, limit, Vec::new()))?)
 }
 
-/// Reads a whole text file.
+/// Reads a whole file, all of which must be valid text.
 pub(crate) fn read_text(path: &Path, limit: InputLimit) -> io::Result<String> {
-    into_text(read(path, limit)?)
+    read(path, limit)?.into_valid()
 }
 
-/// Detects UTF-16 text, and returns a function that decodes its byte pairs. The text must start
-/// with a byte order mark or with two ASCII characters.
-pub(crate) fn utf16_decoder(bytes: &[u8]) -> Option<fn([u8; 2]) -> u16> {
-    match bytes {
-        [0xff, 0xfe, ..] | [1..0x80, 0, 1..0x80, 0, ..] => Some(u16::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, 1..0x80, 0, 1..0x80, ..] => Some(u16::from_be_bytes),
-        _ => None,
+/// The text of a file, without its byte order mark.
+#[derive(Debug)]
+pub(crate) struct Decoded {
+    /// The text, with U+FFFD in place of invalid bytes.
+    pub lossy: String,
+    has_invalid_bytes: bool,
+}
+
+impl Decoded {
+    /// Returns the text, or an error with the number of the first invalid line.
+    pub(crate) fn into_valid(self) -> io::Result<String> {
+        if !self.has_invalid_bytes {
+            return Ok(self.lossy);
+        }
+        let line = 1 + self.lossy.lines().take_while(|line| !line.contains(char::REPLACEMENT_CHARACTER)).count();
+        Err(invalid(format!("line {line} is not UTF-8 text; save the file as UTF-8")))
     }
 }
 
-/// Normalizes text saved by various editors and shells: converts UTF-16 to UTF-8, strips a byte
-/// order mark, and converts CR-only line endings to LF.
-pub(crate) fn normalize(mut bytes: Vec<u8>) -> Vec<u8> {
-    if let (Some(decode), (units, [])) = (utf16_decoder(&bytes), bytes.as_chunks())
-        && let Ok(text) = char::decode_utf16(units.iter().copied().map(decode)).collect::<Result<String, _>>()
-    {
-        bytes = text.into_bytes();
+/// Decodes a file as its byte order mark says, or as UTF-8 if it has none.
+pub(crate) fn decode(bytes: &[u8]) -> io::Result<Decoded> {
+    refuse_unmarked_utf16(bytes)?;
+    let (text, _, has_invalid_bytes) = UTF_8.decode(bytes);
+
+    // A carriage return ends a line only in a file without line feeds. In any other file, it could
+    // turn the rest of a comment into a command.
+    let has_line_feeds = text.trim_ascii_end().contains('\n');
+    let lossy = if has_line_feeds { text.into_owned() } else { text.replace('\r', "\n") };
+    Ok(Decoded { lossy, has_invalid_bytes })
+}
+
+/// UTF-16 without a byte order mark passes for UTF-8 that is full of zeros, which no parser explains.
+pub(crate) fn refuse_unmarked_utf16(start: &[u8]) -> io::Result<()> {
+    if matches!(start, [1..0x80, 0, 1..0x80, 0, ..] | [0, 1..0x80, 0, 1..0x80, ..]) {
+        return Err(invalid("it looks like UTF-16 without a byte order mark; save it as UTF-8"));
     }
-    if bytes.starts_with(BOM) {
-        bytes.drain(..BOM.len());
-    }
-    if !bytes.trim_ascii_end().contains(&b'\n') {
-        bytes.iter_mut().filter(|byte| **byte == b'\r').for_each(|byte| *byte = b'\n');
-    }
-    bytes
+    Ok(())
 }
 
 fn invalid(message: impl Into<String>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, message.into())
 }
 
-/// Decodes a file's contents as UTF-8. The error gives the number of the first invalid line.
-pub(crate) fn into_text(bytes: Vec<u8>) -> io::Result<String> {
-    String::from_utf8(bytes).map_err(|error| {
-        let line = error.as_bytes()[..error.utf8_error().valid_up_to()].split(|byte| *byte == b'\n').count();
-        invalid(format!("line {line} is not UTF-8 text; save the file as UTF-8"))
-    })
-}
-
 /// Validates one input line and returns it without its line ending. `number` is the line number.
 /// The caller must read up to `limit.bytes + 1` bytes, so that an overlong line is detectable.
 pub(crate) fn check_line(number: u64, bytes: &[u8], limit: InputLimit) -> io::Result<&[u8]> {
     limit.check(bytes.strip_suffix(b"\n").unwrap_or(bytes).len() as u64)?;
-    let line = bytes.strip_prefix(BOM).unwrap_or(bytes).trim_ascii_end();
-    if number == 1 && utf16_decoder(bytes).is_some() {
-        return Err(invalid("the input is UTF-16; save it as UTF-8"));
+
+    // Lines are handled as they arrive. A decoder would wait for more input, so they must be UTF-8.
+    let line = match Encoding::for_bom(bytes) {
+        Some((encoding, mark_bytes)) if encoding == UTF_8 => &bytes[mark_bytes..],
+        Some(_) if number == 1 => return Err(invalid("the input is UTF-16; save it as UTF-8")),
+        _ => bytes,
+    };
+    if number == 1 {
+        refuse_unmarked_utf16(line)?;
     }
+
+    // Without a line feed the whole input is one line, and a comment at its start would hide the rest.
+    let line = line.trim_ascii_end();
     if number == 1 && !bytes.ends_with(b"\n") && line.contains(&b'\r') {
         return Err(invalid("the lines end with carriage returns; save the input with LF or CRLF line endings"));
     }

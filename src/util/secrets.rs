@@ -78,24 +78,26 @@ fn open_unchecked(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
 }
 
 /// Reads a secret from a file or standard input.
-pub(crate) fn read(path: &Path) -> Result<Vec<u8>, SecretFileError> {
-    input::read_caching_pipes(path, || {
+pub(crate) fn read(path: &Path) -> Result<input::Decoded, SecretFileError> {
+    let bytes = input::read_caching_pipes(path, || {
         let file = if input::is_stdio(path) { input::open(path)? } else { open(path, OpenOptions::new().read(true))? };
-        Ok(input::normalize(input::read_rest(&file, input::CREDENTIALS, Vec::new())?))
-    })
+        input::read_rest(&file, input::CREDENTIALS, Vec::new()).map_err(SecretFileError::Io)
+    })?;
+    Ok(input::decode(&bytes)?)
 }
 
 /// Reads a secret of another engine, whatever its owner and permissions.
 #[cfg(feature = "engines")]
-pub(crate) fn read_external(path: &Path) -> io::Result<Vec<u8>> {
-    input::read_caching_pipes(path, || {
+pub(crate) fn read_external(path: &Path) -> io::Result<String> {
+    let bytes = input::read_caching_pipes(path, || {
         let is_stdin = input::is_stdio(path);
         let file = if is_stdin { input::open(path)? } else { open_unchecked(path, OpenOptions::new().read(true))? };
         if !is_stdin && !is_file_or_pipe(&file.metadata()?) {
             return Err(io::Error::other(format!("it {NOT_A_FILE}")));
         }
-        Ok(input::normalize(input::read_rest(&file, input::CREDENTIALS, Vec::new())?))
-    })
+        input::read_rest(&file, input::CREDENTIALS, Vec::new())
+    })?;
+    Ok(input::decode(&bytes)?.lossy)
 }
 
 /// Returns a warning if [`read`] would refuse the file for its owner or permissions.

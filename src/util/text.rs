@@ -26,10 +26,9 @@ use serde::{Deserialize, Serialize};
 use unicode_segmentation::UnicodeSegmentation;
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// The UTF-8 byte order mark, which some editors put at the start of a file.
-pub(crate) const BOM: &[u8] = "\u{feff}".as_bytes();
-
-/// Strips a leading byte order mark, if there is one.
+/// Strips the byte order mark from text that was copied from the start of a file, such as a line of
+/// concatenated logs. Files themselves lose their mark when they are decoded.
+#[cfg(feature = "engines")]
 pub(crate) fn without_bom(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }

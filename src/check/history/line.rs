@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{Call, CallResult, HistoryEvent, HistoryRecord};
 use crate::raft::{Index, NodeId, Term};
 use crate::util::codec::{EXACT_MAX, base64, from_base64};
-use crate::util::text::{sanitize_str, without_bom};
+use crate::util::text::sanitize_str;
 
 /// The first line of a history, which gives the format version.
 pub(crate) const HEADER: &str = r#"{"e":"start","version":1}"#;
@@ -186,7 +186,7 @@ fn parse_result(fields: &Value) -> Option<CallResult> {
 }
 
 pub(crate) fn parse(line: &str) -> Result<HistoryRecord, InvalidRecord> {
-    let fields: Value = serde_json::from_str(without_bom(line)).map_err(|_| InvalidRecord::Json(excerpt(line)))?;
+    let fields: Value = serde_json::from_str(line).map_err(|_| InvalidRecord::Json(excerpt(line)))?;
     if !fields.is_object() {
         return Err(InvalidRecord::Json(excerpt(line)));
     }

@@ -133,8 +133,8 @@ impl Default for Script {
 }
 
 fn read_text(file: &Path) -> anyhow::Result<String> {
-    let bytes = input::read(file, input::SCRIPT).with_context(|| format!("reading the script {}", file.display()))?;
-    let text = input::into_text(bytes).map_err(|error| UsageError(format!("{}: {error}", file.display())))?;
+    let decoded = input::read(file, input::SCRIPT).with_context(|| format!("reading the script {}", file.display()))?;
+    let text = decoded.into_valid().map_err(|error| UsageError(format!("{}: {error}", file.display())))?;
     let too_long =
         || UsageError(format!("{} has more than {SCRIPT_LINES_MAX} lines, the limit for a script", file.display()));
     anyhow::ensure!(text.lines().count() <= SCRIPT_LINES_MAX, too_long());

@@ -72,8 +72,7 @@ fn journal_rows(directory: &Path) -> impl Iterator<Item = Row> {
 
 /// Adds the lines of one file of the audit log, and returns whether its hash chain is intact.
 fn add_audit_rows(file: &Path, rows: &mut Vec<Row>) -> anyhow::Result<bool> {
-    let bytes = input::read(file, AUDIT_LOG).with_context(|| format!("cannot read {}", file.display()))?;
-    let text = String::from_utf8_lossy(&bytes);
+    let text = input::read(file, AUDIT_LOG).with_context(|| format!("cannot read {}", file.display()))?.lossy;
     for line in text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok()) {
         let [at, who, address, what, result] =
             ["at", "who", "address", "what", "result"].map(|name| safe(line[name].as_str().unwrap_or_default()));

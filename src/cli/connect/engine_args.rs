@@ -228,13 +228,13 @@ pub(in crate::cli) fn check_flags(
 /// Reads a file with a secret, and warns if other users have access to it. `setting` is the flag,
 /// variable or field that names the file.
 pub(in crate::cli) fn read_secret_file(kind: &str, setting: &str, path: &Path) -> Result<String, TargetError> {
-    let bytes = secrets::read_external(path).map_err(|error| {
+    let text = secrets::read_external(path).map_err(|error| {
         TargetError::Password(format!("{setting}: cannot read the file {}: {error}", secrets::shown_path(path)))
     })?;
     if let Some(warning) = secrets::warning(kind, path) {
         stdio::warn(&warning);
     }
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(text)
 }
 
 /// Reads the first line of a file with a secret.

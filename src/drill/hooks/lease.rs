@@ -46,7 +46,7 @@ impl HookLease {
         };
         durable::lock(&file).map_err(|_| "another drill has an active fault on this cluster: wait for it to finish")?;
         let text = input::read_rest(&file, input::SETTINGS, Vec::new())
-            .and_then(input::into_text)
+            .and_then(|bytes| input::decode(&bytes)?.into_valid())
             .map_err(|error| unreadable(&error))?;
         let call = toml::from_str(&text).map_err(|error| unreadable(&error))?;
         Ok(Some(Self { call, journal: journal.to_owned(), _lock: file, child: None }))

@@ -29,8 +29,7 @@ impl BearerToken {
 
     /// Reads the file again, and returns whether it holds a new token.
     pub(in crate::engine) fn reload(&self) -> bool {
-        let Some(bytes) = self.file.as_ref().and_then(|file| secrets::read_external(file).ok()) else { return false };
-        let text = String::from_utf8_lossy(&bytes);
+        let Some(text) = self.file.as_ref().and_then(|file| secrets::read_external(file).ok()) else { return false };
         let Some(token) = EngineOptions::parse_token(&text) else { return false };
         lock(&self.current).replace(token.clone()) != Some(token)
     }

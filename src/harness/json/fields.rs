@@ -12,7 +12,6 @@ use super::CommandError;
 use crate::check::trace::json::from_base64;
 use crate::raft::{MessageKind, NodeId};
 use crate::util::codec::describe_json_error;
-use crate::util::text::without_bom;
 
 /// Error messages quote at most this many characters of an invalid value.
 const ECHO_CHARS_MAX: usize = 100;
@@ -24,8 +23,8 @@ pub(super) struct Fields {
 
 impl Fields {
     pub(super) fn parse(line: &str) -> Result<Self, CommandError> {
-        let fields = serde_json::from_str(without_bom(line))
-            .map_err(|error| CommandError::NotAnObject(describe_json_error(&error)))?;
+        let fields =
+            serde_json::from_str(line).map_err(|error| CommandError::NotAnObject(describe_json_error(&error)))?;
         Ok(Self { fields })
     }
 

@@ -7,15 +7,13 @@ mod table;
 
 use std::io::{self, BufReader, Read};
 
-use encoding_rs::{UTF_16BE, UTF_16LE};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use memchr::{memchr2, memchr2_iter, memrchr2};
 
 use super::invalid;
 use super::omissions::Skip;
 use crate::util::archive::{self, Peeked};
-use crate::util::input::{InputLimit, utf16_decoder};
-use crate::util::text::without_bom;
+use crate::util::input::{InputLimit, refuse_unmarked_utf16};
 
 /// Longer lines are skipped.
 pub(super) const LINE_BYTES_MAX: usize = 256 << 10;
@@ -41,25 +39,19 @@ pub(super) trait Sink {
 }
 
 pub(super) fn read(input: &mut dyn Read, sink: &mut dyn Sink) -> io::Result<()> {
-    let mut input = Peeked::new(input, SAMPLE_BYTES);
-    let Some(unit) = utf16_decoder(&input.start) else { return read_utf8(&mut input, sink) };
-    let encoding = if unit([1, 0]) == 1 { UTF_16LE } else { UTF_16BE };
-    read_utf8(&mut DecodeReaderBytesBuilder::new().encoding(Some(encoding)).build(input), sink)
-}
-
-fn read_utf8(input: &mut dyn Read, sink: &mut dyn Sink) -> io::Result<()> {
-    let mut input = Peeked::new(input, SAMPLE_BYTES);
+    let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(input);
+    let mut input = Peeked::new(decoded, SAMPLE_BYTES);
+    refuse_unmarked_utf16(&input.start)?;
     if is_binary(&input.start) {
         return Err(invalid(match archive::format_name(&input.start) {
             Some(format) => format!("the {format} format is not supported; convert it to text"),
             None => "it is not text".to_owned(),
         }));
     }
-    let sample = String::from_utf8_lossy(&input.start).into_owned();
-    let start = without_bom(&sample);
-    input.read_exact(&mut vec![0; sample.len() - start.len()])?;
+
     // A title, a comment or a Markdown fence may precede a table or a document.
-    let mut rest = start;
+    let start = String::from_utf8_lossy(&input.start).into_owned();
+    let mut rest = start.as_str();
     for line in 1..=PREAMBLE_LINES_MAX + 1 {
         let is_document = document::is_start(rest);
         let layout = if is_document { None } else { table::Layout::detect(rest) };

@@ -203,12 +203,21 @@ fn json_documents_are_decoded() {
 
 #[test]
 fn utf16_and_carriage_returns_are_decoded() {
-    for (mark, unit) in [("\u{feff}", u16::to_le_bytes as fn(u16) -> [u8; 2]), ("", u16::to_be_bytes)] {
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
         assert_identical(|logs| {
-            analyze(&logs.map(|log| format!("{mark}{log}").encode_utf16().flat_map(unit).collect::<Vec<_>>()))
+            analyze(&logs.map(|log| format!("\u{feff}{log}").encode_utf16().flat_map(unit).collect::<Vec<_>>()))
         });
     }
     assert_identical(|logs| analyze(&logs.map(|log| log.replace('\n', "\r"))));
+}
+
+#[test]
+fn utf16_without_a_byte_order_mark_is_refused_by_name() {
+    for unit in [u16::to_le_bytes, u16::to_be_bytes] {
+        let log = "2026-01-01 10:00:01 a became leader at term 1\n".encode_utf16().flat_map(unit).collect::<Vec<_>>();
+        let error = try_analyze(&[log]).unwrap_err().to_string();
+        assert!(error.contains("UTF-16 without a byte order mark"), "{error}");
+    }
 }
 
 #[test]

@@ -21,7 +21,7 @@ use crate::util::input;
 pub use crate::util::random::bytes as random_bytes;
 pub(crate) use crate::util::random::id as random_session;
 use crate::util::secrets::{self, SecretFileError};
-use crate::util::text::{Untrusted, without_bom};
+use crate::util::text::Untrusted;
 
 /// A fixed prefix of the data that a console signs. It keeps the signature from being valid for any
 /// other purpose.
@@ -167,7 +167,7 @@ impl Tokens {
 
     /// Reads a token file. Fails if other users can read or write the file.
     pub fn read(path: &Path) -> Result<Self, TokenError> {
-        let text = secrets::read(path).and_then(|bytes| Ok(input::into_text(bytes)?));
+        let text = secrets::read(path).and_then(|decoded| Ok(decoded.into_valid()?));
         Self::parse(path, &text.map_err(|error| unusable(path, error))?)
     }
 
@@ -178,9 +178,15 @@ impl Tokens {
         let file = open_to_append(path)?;
         // Lock the file, so that concurrent appends see each other's names.
         rustix::fs::flock(&file, rustix::fs::FlockOperation::LockExclusive).map_err(|error| io(error.into()))?;
-        // Require UTF-8 here, instead of converting from other encodings. The new line is written
-        // as UTF-8, which would corrupt a file in any other encoding.
-        let text = input::read_rest(&file, input::CREDENTIALS, Vec::new()).and_then(input::into_text).map_err(io)?;
+        let bytes = input::read_rest(&file, input::CREDENTIALS, Vec::new()).map_err(io)?;
+        let text = input::decode(&bytes).and_then(input::Decoded::into_valid).map_err(io)?;
+
+        // The new line is UTF-8 and ends with LF, which would corrupt a file of another form.
+        let has_lone_returns = text.trim_end().contains('\n') && !bytes.trim_ascii_end().contains(&b'\n');
+        if has_lone_returns || str::from_utf8(&bytes).is_err() {
+            return Err(io(io::Error::other("to add a token, save the file as UTF-8 with LF or CRLF line endings")));
+        }
+
         let existing = match Self::parse(path, &text) {
             Ok(existing) => existing.holders,
             Err(TokenError::Count { count: 0, .. }) => Vec::new(),
@@ -190,15 +196,15 @@ impl Tokens {
         if existing.iter().any(|other| other.name == holder.name) {
             return Err(TokenError::DuplicateName { path: path.to_owned(), name: holder.name.clone() });
         }
-        if existing.len() >= TOKENS_MAX || text.len() + line.len() + 2 > input::CREDENTIALS.bytes as usize {
+        if existing.len() >= TOKENS_MAX || bytes.len() + line.len() + 2 > input::CREDENTIALS.bytes as usize {
             return Err(TokenError::Count { path: path.to_owned(), count: existing.len() + 1 });
         }
-        let separator = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
+        let separator = if text.is_empty() || bytes.ends_with(b"\n") { "" } else { "\n" };
         let written = (&file).write_all(format!("{separator}{line}\n").as_bytes()).and_then(|()| file.sync_all());
         written.map_err(|source| {
             // Undo the failed write, because a partial line would make the whole file invalid. If
             // this fails too, the write error at least tells the user which file to check.
-            let _ = file.set_len(text.len() as u64);
+            let _ = file.set_len(bytes.len() as u64);
             io(source)
         })
     }
@@ -206,7 +212,7 @@ impl Tokens {
     /// Parses the contents of a token file. `path` is only used in error messages.
     pub(crate) fn parse(path: &Path, text: &str) -> Result<Self, TokenError> {
         let mut holders = Vec::new();
-        for (number, line) in without_bom(text).lines().enumerate() {
+        for (number, line) in text.lines().enumerate() {
             let line = line.trim();
             if line.is_empty() || line.starts_with('#') {
                 continue;
@@ -229,10 +235,9 @@ impl Tokens {
     #[must_use]
     pub(super) fn retain_present(mut self, path: &Path) -> Self {
         if path.is_file()
-            && let Ok(bytes) = input::read(path, input::CREDENTIALS)
+            && let Ok(decoded) = input::read(path, input::CREDENTIALS)
         {
-            let text = String::from_utf8_lossy(&bytes);
-            let found: Vec<_> = without_bom(&text).lines().filter_map(|line| parse_holder(line).ok()).collect();
+            let found: Vec<_> = decoded.lossy.lines().filter_map(|line| parse_holder(line).ok()).collect();
             self.holders.retain(|holder| found.contains(holder));
         }
         self

@@ -2,6 +2,7 @@
 
 mod codec;
 mod durable;
+mod input;
 mod secrets;
 mod text;
 mod time;

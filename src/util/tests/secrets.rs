@@ -8,8 +8,8 @@ use crate::util::secrets::{SecretFileError, open, read};
 
 fn is_insecure(path: &Path) -> bool {
     match read(path) {
-        Ok(bytes) => {
-            assert_eq!(bytes, b"secret");
+        Ok(decoded) => {
+            assert_eq!(decoded.lossy, "secret");
             false
         }
         Err(SecretFileError::Insecure(_)) => true,
@@ -54,7 +54,7 @@ fn secret_is_read_fully_from_pipe_without_hanging() {
         .status()
         .expect("mkfifo should be installed");
     assert!(made.success());
-    assert_eq!(read(&pipe).unwrap(), b"");
+    assert_eq!(read(&pipe).unwrap().lossy, "");
     let (reading, writing) = std::io::pipe().unwrap();
     let writer = std::thread::spawn(move || {
         use std::io::Write as _;
@@ -66,6 +66,6 @@ fn secret_is_read_fully_from_pipe_without_hanging() {
     });
     // This is the kind of path that a shell passes for `<(…)`.
     let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&reading));
-    assert_eq!(read(Path::new(&path)).unwrap(), b"secret");
+    assert_eq!(read(Path::new(&path)).unwrap().lossy, "secret");
     writer.join().unwrap();
 }

@@ -177,7 +177,7 @@ fn client_config(verifier: Arc<dyn ServerCertVerifier>) -> ClientConfig {
 
 fn load_identity(cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
     let pem = secrets::read_external(key).map_err(|source| TlsError::Read { path: key.into(), source })?;
-    let der = tls::parse_key(key, &pem)?;
+    let der = tls::parse_key(key, pem.as_bytes())?;
     let chain = tls::read_certificates(cert)?;
     let signer = algorithms::signing_key(der.secret_der()).ok_or_else(|| TlsError::Read {
         path: key.into(),

@@ -64,9 +64,33 @@ fn input_files_parse_equally_in_all_encodings_and_from_stdin() {
         assert!(results.iter().all(|result| *result == results[0]), "{command}: {results:?}");
         let piped = shell.expect(&format!("cat {sample} | {}", line(command, "-")), 0, &[]);
         assert_eq!(piped.text, results[0].replace("file.toml", "-"));
+
+        shell.write("file.toml", text.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>());
+        let refused = shell.run(&line(command, "file.toml"));
+        let names_cause = refused.contains_all(&["file.toml", "UTF-16 without a byte order mark"]);
+        assert!(refused.code != 0 && names_cause, "{command}: {refused:?}");
     }
     shell.write("file.toml", b"# a\n# caf\xe9\n");
     shell.expect("raft-tui drill check file.toml", 78, &["file.toml", "line 2", "UTF-8"]);
+}
+
+#[test]
+fn token_is_appended_only_where_it_leaves_the_file_readable() {
+    let shell = with_samples();
+    let text = format!("# mine\n{}", shell.read("tokens"));
+    let append = "raft-tui token viewer w --file file.toml";
+
+    let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    shell.write("file.toml", &marked);
+    shell.ok(append);
+    assert!(shell.read("file.toml").starts_with(&format!("{marked}viewer w ")));
+
+    for other in [marked.encode_utf16().flat_map(u16::to_le_bytes).collect(), text.replace('\n', "\r").into_bytes()] {
+        shell.write("file.toml", &other);
+        let refused = shell.run(append);
+        assert!(refused.code != 0 && refused.contains_all(&["UTF-8 with LF or CRLF"]), "{refused:?}");
+        assert_eq!(std::fs::read(shell.path("file.toml")).unwrap(), other);
+    }
 }
 
 #[test]
