@@ -1,5 +1,7 @@
 //! Reads the details of a known message.
 
+use crate::util::time::parse_go_duration;
+
 /// The length limit for IDs and names.
 const TEXT_MAX: usize = 200;
 
@@ -59,14 +61,20 @@ pub(super) fn number(text: &str) -> Option<u64> {
 
 /// Parses a Go duration of at least a millisecond, such as `1m2.5s`.
 pub(super) fn duration(text: &str) -> Option<i64> {
-    let mut rest = word(text)?;
-    let mut total = 0.0;
-    while !rest.is_empty() {
-        let (value, unit) = rest.split_at(rest.find(char::is_alphabetic)?);
-        let (name, us) =
-            [("ms", 1e3), ("s", 1e6), ("m", 6e7), ("h", 3.6e9)].into_iter().find(|(name, _)| unit.starts_with(name))?;
-        total += value.parse::<f64>().ok()? * us;
-        rest = unit.strip_prefix(name)?;
+    let us = parse_go_duration(word(text)?)?.as_micros().try_into().ok()?;
+
+    // A duration of decades comes from a zero timestamp.
+    (1_000..1_000_000_000_000_000).contains(&us).then_some(us)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn duration_is_read_from_the_first_word_unless_it_is_tiny_or_absurd() {
+        let read = ["1ms", "4.1s, expected less than 1s", "1m2.5s) to execute"].map(super::duration);
+        assert_eq!(read, [Some(1_000), Some(4_100_000), Some(62_500_000)]);
+        for text in ["552µs", "999us", "20ns", "-1s", "2562047h47m16.854775807s", "5", ""] {
+            assert_eq!(super::duration(text), None, "{text}");
+        }
     }
-    (0.0..1e15).contains(&total).then_some(total as i64)
 }

@@ -388,3 +388,13 @@ pub mod optional_micros {
         Ok(Option::deserialize(deserializer)?.map(T::from_micros))
     }
 }
+
+/// Parses a duration as Go prints it, such as `1m2.5s` or `552µs`.
+#[cfg(feature = "engines")]
+pub(crate) fn parse_go_duration(text: &str) -> Option<Duration> {
+    // Go prints nothing longer, and `humantime` panics on a longer sum that just overflows.
+    if text.len() > "2562047h47m16.854775807s".len() {
+        return None;
+    }
+    humantime::parse_duration(text).ok()
+}

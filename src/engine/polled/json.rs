@@ -11,6 +11,7 @@ use super::http::{Channel, Protocol, Reply};
 use super::limits::{self, ReplyLimit};
 use super::reading::SourceError;
 use crate::engine::EngineOptions;
+use crate::util::time::{Span as _, parse_go_duration};
 
 /// The timeout of an ordinary call.
 pub(in crate::engine) const TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -48,19 +49,10 @@ impl Reply {
 }
 
 /// Parses a duration as Go prints it (`1m2.5s`, `552µs`) into microseconds.
-pub(crate) fn go_duration(mut text: &str) -> Option<u64> {
-    let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let mut us = (!text.is_empty()).then_some(0.0)?;
-    while !["", "0"].contains(&text) {
-        let (number, rest) = text.split_at(text.find(|c| !is_number(c))?);
-        let (unit, rest) = rest.split_at(rest.find(is_number).unwrap_or(rest.len()));
-        let units = [("ns", 1e-3), ("µs", 1.0), ("us", 1.0), ("ms", 1e3), ("s", 1e6), ("m", 6e7), ("h", 3.6e9)];
-        us += number.parse::<f64>().ok()? * units.iter().find(|(name, _)| *name == unit)?.1;
-        text = rest;
-    }
+pub(crate) fn go_duration(text: &str) -> Option<u64> {
     // Cap the result at a year. Larger values come from zero timestamps, and would overflow later
     // sums.
-    Some(us.min(3.2e13) as u64)
+    Some(parse_go_duration(text)?.micros().min(32_000_000_000_000))
 }
 
 #[cfg(test)]
@@ -69,5 +61,6 @@ mod tests {
     fn go_duration_strings_parse_to_microseconds_or_none_if_invalid() {
         let read = ["0", "552µs", "1m2.5s", "never", "", "5"].map(super::go_duration);
         assert_eq!(read, [Some(0), Some(552), Some(62_500_000), None, None, None]);
+        assert_eq!(super::go_duration("2562047h47m16.854775807s"), Some(32_000_000_000_000));
     }
 }

@@ -53,3 +53,23 @@ fn arithmetic_on_extreme_times_saturates() {
     assert_eq!(RealTime::ZERO.since(RealTime::MAX), Duration::ZERO);
     assert_eq!(RealTime::ZERO.checked_since(RealTime::MAX), None);
 }
+
+#[test]
+#[cfg(feature = "engines")]
+fn go_durations_parse_exactly() {
+    let nanos = |text| crate::util::time::parse_go_duration(text).map(|duration| duration.as_nanos());
+    for (text, expected) in [
+        ("0", 0),
+        ("0s", 0),
+        ("20ns", 20),
+        ("552.125µs", 552_125),
+        ("4.35ms", 4_350_000),
+        ("1h2m3.000000004s", 3_723_000_000_004),
+        ("2562047h47m16.854775807s", 9_223_372_036_854_775_807),
+    ] {
+        assert_eq!(nanos(text), Some(expected), "{text}");
+    }
+    for text in ["", "5", "never", "-1s", "18446744073709551615s1000ms"] {
+        assert_eq!(nanos(text), None, "{text}");
+    }
+}
