@@ -9,12 +9,13 @@ use std::time::Duration;
 use anyhow::bail;
 
 use super::errors::UsageError;
-use super::moment::{ClockTime, Moment};
+use super::moment::Moment;
 use super::stdio;
 use crate::recording::directory::{self, Segment};
 use crate::recording::file::{Loading, RecordingError};
 use crate::recording::{Block, Record, Recording};
 use crate::tui::seek::Seek;
+use crate::util::clock_time::ClockTime;
 use crate::util::text::utc;
 use crate::util::time::UnixTime;
 

@@ -22,9 +22,10 @@ use super::store::{STRINGS_MAX, Store, Strings};
 use super::summary::OWN_LOGS_STEP;
 use super::timestamp::Timestamp;
 use super::window::{Side, Window};
-use super::{Report, addresses, clocks, etcd, invalid, several_clusters, timeline, timestamp};
+use super::{Report, addresses, clocks, etcd, invalid, several_clusters, timeline};
 use crate::util::archive;
 use crate::util::text::safe;
+use crate::util::text::utc_micros;
 
 /// The limit for the groups from all files.
 const GROUPS_MAX: usize = 30_000;
@@ -139,7 +140,7 @@ impl Reader {
         let Store { mut events, dropped_until, .. } = { store };
         events.retain(|event| Some(event.library) == library);
         let mut warnings = omissions.warnings();
-        if let Some(until) = dropped_until.map(timestamp::format) {
+        if let Some(until) = dropped_until.map(utc_micros) {
             warnings.push(format!(
                 "too many Raft messages: elections up to {until} were left out; pass those logs separately"
             ));

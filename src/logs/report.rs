@@ -15,10 +15,10 @@ use super::groups::Group;
 use super::members::Cluster;
 use super::ranking::{self, Runs};
 use super::timeline::{Ending, Leadership};
-use super::timestamp;
 use super::trace::{self, TraceLine};
 use super::window::Bound;
 use super::{quote, summary};
+use crate::util::text::utc_micros;
 
 /// The length limit for a line that is evidence of an election.
 const EVIDENCE_MAX: usize = 200;
@@ -28,7 +28,7 @@ pub(super) struct Time(pub i64);
 
 impl Serialize for Time {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&timestamp::format(self.0))
+        serializer.serialize_str(&utc_micros(self.0))
     }
 }
 

@@ -5,8 +5,8 @@ use std::fmt;
 use super::causes::Cause;
 use super::overview::Overview;
 use super::report::{End, Report, Time};
-use super::timestamp;
 use crate::model::narrate::describe_leaderless;
+use crate::util::text::utc_micros;
 use crate::util::time::ClusterDuration;
 
 pub(super) struct Wording {
@@ -68,7 +68,7 @@ pub(super) fn file_name(path: &str) -> &str {
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&timestamp::format(self.0).trim_end_matches('Z').replace('T', " "))
+        f.write_str(&utc_micros(self.0).trim_end_matches('Z').replace('T', " "))
     }
 }
 

@@ -44,13 +44,6 @@ fn civil(us: i64) -> OffsetDateTime {
     OffsetDateTime::from_unix_timestamp(us.div_euclid(SECOND)).unwrap_or(OffsetDateTime::UNIX_EPOCH)
 }
 
-/// Formats a time as RFC 3339, in UTC.
-pub(super) fn format(us: i64) -> String {
-    let time = civil(us);
-    let (hour, minute, second) = time.to_hms();
-    format!("{}T{hour:02}:{minute:02}:{second:02}.{:03}Z", time.date(), us.rem_euclid(SECOND) / 1_000)
-}
-
 struct Cursor<'a>(&'a str);
 
 impl Cursor<'_> {

@@ -8,6 +8,7 @@ use super::event::{DAY, SECOND};
 use super::invalid;
 use super::report::Time;
 use super::timestamp::{self, Timestamp};
+use crate::util::clock_time::ClockTime;
 
 /// One end of a window.
 #[derive(Clone, Copy, Debug)]
@@ -17,20 +18,9 @@ pub(crate) enum Bound {
     TimeOfDay(i64),
 }
 
-fn parse_whole(text: &str) -> Option<i64> {
-    for rest in ["", ":00", " 00:00:00"] {
-        if let Some((time, "")) = timestamp::parse(&format!("{text}{rest}"))
-            && time.has_year
-        {
-            return Some(time.us);
-        }
-    }
-    None
-}
-
-fn parse_time_of_day(text: &str) -> Option<i64> {
-    let padding = if text.find(':')? == 1 { "0" } else { "" };
-    parse_whole(&format!("1970-01-01 {padding}{text}"))
+/// Parses a clock time, which may have the punctuation of a log: `2026/03/02 14:05:30,250`.
+fn parse_clock_time(text: &str) -> Option<ClockTime> {
+    ClockTime::parse(&text.replace('/', "-").replace(',', "."))
 }
 
 fn parse_age(text: &str) -> Option<i64> {
@@ -44,19 +34,24 @@ impl Bound {
         let text = lower.trim_end_matches("utc").trim_end();
         for (word, days) in [("today", 0), ("yesterday", 1)] {
             if let Some(rest) = text.strip_prefix(word) {
-                let time = if rest.is_empty() { 0 } else { parse_time_of_day(&rest.trim().to_ascii_uppercase())? };
-                return Some(Self::Unix(now_us - now_us.rem_euclid(DAY) - days * DAY + time));
+                let time = parse_clock_time(if rest.is_empty() { "00:00" } else { rest })?;
+                let midnight = now_us - now_us.rem_euclid(DAY) - days * DAY;
+                return if time.has_date { None } else { Some(Self::Unix(midnight + time.unix_us)) };
             }
         }
-        let upper = text.to_ascii_uppercase();
-        if let Some(us) = parse_time_of_day(&upper) {
-            return Some(Self::TimeOfDay(us.rem_euclid(DAY)));
+
+        // A date alone stands for its midnight.
+        let is_date = text.len() == "2026-03-02".len() && !text.contains(':');
+        let with_time = if is_date { format!("{text} 00:00") } else { text.to_owned() };
+        if let Some(ClockTime { unix_us, has_date }) = parse_clock_time(&with_time) {
+            return Some(if has_date { Self::Unix(unix_us) } else { Self::TimeOfDay(unix_us.rem_euclid(DAY)) });
         }
+
         if text.trim_start_matches('@').bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
             return timestamp::of_field(text.trim_start_matches('@')).map(|time| Self::Unix(time.us));
         }
-        let age = if text == "now" { Some(0) } else { parse_age(text) };
-        parse_whole(&upper).or_else(|| Some(now_us.saturating_sub(age?).max(0))).map(Self::Unix)
+        let age = if text == "now" { 0 } else { parse_age(text)? };
+        Some(Self::Unix(now_us.saturating_sub(age).max(0)))
     }
 
     /// Returns how long after this bound `time` is.

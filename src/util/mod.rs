@@ -2,6 +2,8 @@
 
 #[cfg(feature = "console")]
 pub(crate) mod archive;
+#[cfg(feature = "console")]
+pub(crate) mod clock_time;
 pub mod codec;
 pub mod durable;
 pub mod input;

@@ -272,12 +272,14 @@ pub(crate) fn truncation_marker(bytes: usize) -> String {
 
 /// Formats a Unix timestamp as RFC 3339 in UTC: `2026-11-22T16:00:00.123Z`.
 pub(crate) fn utc(since: Duration) -> String {
-    let at = time::UtcDateTime::UNIX_EPOCH.saturating_add(since.try_into().unwrap_or(time::Duration::MAX));
-    let year = at.year();
-    let month = u8::from(at.month());
-    let day = at.day();
-    let (hour, minute, second) = at.as_hms();
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", since.subsec_millis())
+    utc_micros(since.as_micros().try_into().unwrap_or(i64::MAX))
+}
+
+/// Like [`utc`], for microseconds since 1970, which may be negative.
+pub(crate) fn utc_micros(us: i64) -> String {
+    let at = time::UtcDateTime::UNIX_EPOCH.saturating_add(time::Duration::microseconds(us));
+    let (hour, minute, second, millisecond) = at.as_hms_milli();
+    format!("{}T{hour:02}:{minute:02}:{second:02}.{millisecond:03}Z", at.date())
 }
 
 /// Returns the byte length of the longest prefix of whole graphemes that fits in `cells` cells.

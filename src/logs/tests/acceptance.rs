@@ -125,7 +125,7 @@ fn a_shifted_clock_is_reported_and_causes_no_wrong_answer() {
         let full = analyze(&logs(set));
         for (member, seconds) in [(0, 5), (0, -5), (1, 5), (1, -5), (2, 5), (2, -7_200)] {
             let mut logs = logs(set);
-            logs[member] = retime(&logs[member], |us| timestamp::format(us + seconds * SECOND));
+            logs[member] = retime(&logs[member], |us| utc_micros(us + seconds * SECOND));
             let report = analyze(&logs);
             if report.members[member].clock_offset_ms.is_none() {
                 // These logs have only one vote that compares the clock, which does not prove an offset.
@@ -146,7 +146,7 @@ fn a_shifted_clock_is_reported_and_causes_no_wrong_answer() {
 fn a_flood_of_warnings_is_counted_and_the_elections_are_kept() {
     let mut log = String::from("2026-01-01T00:00:00.0Z a became leader at term 2\n");
     for second in (0..).take(EVENTS_MAX) {
-        log.extend([&timestamp::format(NOW + second * SECOND), " sync duration of 1s\n"]);
+        log.extend([&utc_micros(NOW + second * SECOND), " sync duration of 1s\n"]);
     }
     let report = analyze(&[log]);
     assert_eq!(outline(&report), [(Some(2), "a", None)]);

@@ -20,7 +20,7 @@ fn incident(name: &str) -> [String; 3] {
 }
 
 fn line(seconds: i64, level: &str, text: &str) -> String {
-    format!("{} [{level}] {text}\n", timestamp::format(NOW + seconds * SECOND))
+    format!("{} [{level}] {text}\n", utc_micros(NOW + seconds * SECOND))
 }
 
 /// The log of a Vault that is elected at second 5.
@@ -121,7 +121,7 @@ fn a_known_fault_counts_at_any_level_unless_it_is_relayed() {
         }
         let json = serde_json::json!({
             "@level": "error", "@message": "failed", "@module": "auth.jwt", "error": text,
-            "@timestamp": timestamp::format(NOW + 100 * SECOND),
+            "@timestamp": utc_micros(NOW + 100 * SECOND),
         });
         for relayed in [
             line(100, "ERROR", &format!("expiration: failed to revoke lease: error=\"{text}\"")),

@@ -101,7 +101,7 @@ fn overlong_and_binary_lines_are_skipped() {
 #[test]
 fn time_zones_are_converted() {
     assert_same(|mut logs| {
-        logs[0] = retime(&logs[0], |us| timestamp::format(us + 19_800 * SECOND).replace('Z', "+0530"));
+        logs[0] = retime(&logs[0], |us| utc_micros(us + 19_800 * SECOND).replace('Z', "+0530"));
         let report = analyze(&logs);
         assert!(report.warnings.is_empty(), "{report}");
         report

@@ -81,7 +81,7 @@ fn a_log_that_ends_early_is_no_dead_member() {
 }
 
 fn error_line(seconds: i64, text: &str) -> String {
-    serde_json::json!({"level": "error", "ts": timestamp::format(seconds * SECOND), "msg": format!("got {text} here")})
+    serde_json::json!({"level": "error", "ts": utc_micros(seconds * SECOND), "msg": format!("got {text} here")})
         .to_string()
         + "\n"
 }
@@ -134,7 +134,7 @@ fn narrowed(logs: &[String], since: &str, until: &str) -> io::Result<Report> {
 fn a_window_narrows_the_report_and_keeps_names_and_state() {
     let logs = stage(ETCD, "follower-stopped").logs;
     let killed = stage(ETCD, "leader-killed");
-    let [since, until] = [10, 20].map(|seconds| timestamp::format((killed.began + seconds) * SECOND));
+    let [since, until] = [10, 20].map(|seconds| utc_micros((killed.began + seconds) * SECOND));
     for skipped in [0, "2027-01-01T".len()] {
         let report = narrowed(&logs, since.split_at(skipped).1, until.split_at(skipped).1).unwrap();
         assert_eq!((report.findings.len(), report.leaderships.len()), (1, 1), "{report}");
@@ -159,7 +159,7 @@ fn an_unknown_error_that_goes_on_comes_before_an_outage_that_is_over() {
 #[test]
 fn a_full_disk_is_over_once_its_member_is_elected() {
     let log = error_line(NOW / SECOND, "no space left on device")
-        + &timestamp::format(NOW + 5 * SECOND)
+        + &utc_micros(NOW + 5 * SECOND)
         + " a became leader at term 3\n";
     assert_eq!(analyze(&[log]).findings[0].state, State::Latest);
 }
@@ -212,13 +212,13 @@ fn a_member_that_a_forced_membership_left_out_is_not_to_be_started() {
     let stage = stage(NOMAD, "majority-killed");
     let survivor = (0..3).find(|index| !stage.members.contains(&(index + 1))).unwrap();
     let mut logs = stage.logs;
-    logs[survivor] += &timestamp::format((stage.began + 100) * SECOND);
+    logs[survivor] += &utc_micros((stage.began + 100) * SECOND);
     logs[survivor] += " [INFO]  nomad: found peers.json file, recovering Raft configuration...\n";
     let undecided = analyze(&logs);
     assert!(undecided.findings.iter().all(|it| !it.text.contains("was removed")), "{undecided}");
     assert!(undecided.next_step.as_ref().unwrap().contains("check the forced membership"), "{undecided}");
 
-    logs[survivor] += &timestamp::format((stage.began + 102) * SECOND);
+    logs[survivor] += &utc_micros((stage.began + 102) * SECOND);
     logs[survivor] += " [INFO]  nomad.raft: entering leader state\n";
     let report = analyze(&logs);
     assert_eq!(report.findings.iter().filter(|it| it.text.contains("was removed")).count(), 2, "{report}");
@@ -266,7 +266,7 @@ fn an_unknown_message_at_a_start_is_shown_and_counted() {
 
 #[test]
 fn a_crash_loop_lasts_until_the_logs_go_on_without_it() {
-    let line = |seconds: i64, text: &str| format!("{} [INF] {text}\n", timestamp::format(NOW + seconds * SECOND));
+    let line = |seconds: i64, text: &str| format!("{} [INF] {text}\n", utc_micros(NOW + seconds * SECOND));
     let mut log = line(0, "Starting nats-server");
     for round in 1..=4 {
         log += &line(15 * round - 1, "Error: no space left on device");
@@ -295,12 +295,17 @@ fn times_are_accepted_as_people_write_them() {
         (&["48h", "2d", "2 days ago"][..], NOW - 48 * HOUR),
         (&["1 hour ago", "-1h", "60m", "0.5h 30min", "7:00", "07:00 UTC", "2027-01-15 07:00:00 UTC"], NOW - HOUR),
         (&["now", "1800000000", "@1800000000", "1800000000000", "2027-01-15T09:00:00+01:00"], NOW),
-        (&["today", "2027-01-15"], midnight),
+        (&["today", "2027-01-15", "2027/01/15", "2027-01-15 00:00", "2027-01-15 00:00:00 +0000 UTC"], midnight),
+        (&["2027/01/15 08:00:00,00025", "08:00:00.00025", "today 9:00:00.00025+01"], NOW + 250),
         (&["Yesterday 23:00"], midnight - HOUR),
     ] {
         for text in spellings {
             assert_eq!(Bound::parse(text, NOW).map(|bound| bound.resolve(NOW)), Some(expected), "{text}");
         }
     }
-    assert!(["", "5", "soon", "25:00", "todays"].iter().all(|text| Bound::parse(text, NOW).is_none()));
+    assert!(
+        ["", "5", "soon", "25:00", "todays", "today 2027-01-15 07:00", "2027-02-30"]
+            .iter()
+            .all(|text| Bound::parse(text, NOW).is_none())
+    );
 }

@@ -19,6 +19,7 @@ use super::causes::Cause;
 use super::event::SECOND;
 use super::faults::Meaning;
 use super::{Reader, Report, Window, timestamp};
+use crate::util::text::utc_micros;
 
 const ETCD: &str = "etcd-3.5.30";
 const NOMAD: &str = "nomad-1.11.3";

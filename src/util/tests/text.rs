@@ -1,7 +1,7 @@
 //! Tests of escaping and truncating untrusted text for the terminal.
 #![allow(clippy::unwrap_used, clippy::string_slice, reason = "a panic fails the test")]
 
-use crate::util::text::{Untrusted, clip, is_safe, nearest, sanitize, sanitize_str, width};
+use crate::util::text::{Untrusted, clip, is_safe, nearest, sanitize, sanitize_str, utc, utc_micros, width};
 use proptest::prelude::*;
 use unicode_width::UnicodeWidthStr;
 
@@ -125,6 +125,14 @@ fn text_truncation_never_splits_escapes_or_graphemes() {
     assert_eq!(clip("字字字", 4), "字…");
     assert_eq!(clip("e\u{301}e\u{301}e\u{301}", 2), "e\u{301}…");
     assert_eq!((clip("abc", 1), clip("abc", 0), clip("", 0)), ("…".to_owned(), String::new(), String::new()));
+}
+
+#[test]
+fn times_print_as_rfc_3339_in_utc() {
+    assert_eq!(utc(std::time::Duration::from_micros(1_772_334_720_123_999)), "2026-03-01T03:12:00.123Z");
+    assert_eq!(utc(std::time::Duration::MAX), "9999-12-31T23:59:59.999Z");
+    assert_eq!(utc_micros(0), "1970-01-01T00:00:00.000Z");
+    assert_eq!(utc_micros(-1), "1969-12-31T23:59:59.999Z");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::forms::{self, File, Journal};
 use super::sets::{Excerpt, Line, SETS, Set, fixtures, own_time, unzip};
-use super::{SECOND, Tally, document, timestamp};
+use super::{SECOND, Tally, document, utc_micros};
 use crate::logs::tests::retime;
 use crate::util::sweep::sample;
 
@@ -119,7 +119,7 @@ fn a_client_agents_log_changes_no_claim() {
     for excerpt in sample(101, excerpts) {
         let Some(calm) = excerpt.set.truth.last_calm(excerpt.cut, last - times[0]) else { continue };
         let mut files = forms::plain(&excerpt);
-        let text = retime(&client, |time| timestamp::format(time - last + calm));
+        let text = retime(&client, |time| utc_micros(time - last + calm));
         files.push(File { name: "web1.log".to_owned(), text });
         tally.add(format!("{excerpt}, with a client"), &differences(&excerpt, &forms::plain(&excerpt), &files));
     }

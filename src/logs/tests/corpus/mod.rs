@@ -16,7 +16,7 @@ use std::io;
 use serde::{Deserialize, Deserializer};
 
 use self::forms::File;
-use super::{Report, SECOND, analyze_files, timestamp};
+use super::{Report, SECOND, analyze_files, timestamp, utc_micros};
 
 const MEMBERS: [usize; 3] = [1, 2, 3];
 
@@ -82,7 +82,7 @@ fn document(files: &[File]) -> Document {
 
 /// Formats the time of day.
 fn clock(time: i64) -> String {
-    timestamp::format(time).split_once('T').unwrap().1.trim_end_matches('Z').to_owned()
+    utc_micros(time).split_once('T').unwrap().1.trim_end_matches('Z').to_owned()
 }
 
 /// Collects all failures of a test, so that one run shows how far a property is from holding.
