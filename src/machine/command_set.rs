@@ -7,7 +7,7 @@
 //! Formatted output is terminal-safe (see [`crate::util::text`]) and must not be escaped again. It
 //! is always a single line, except for [`CommandSet::print_reply`].
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -156,11 +156,7 @@ fn print(bytes: &[u8]) -> String {
     match str::from_utf8(bytes) {
         Ok("") => "(empty)".to_owned(),
         Ok(text) => safe(text),
-        Err(_) => bytes.iter().fold("0x".to_owned(), |mut hex, byte| {
-            // Writing to a string cannot fail.
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        }),
+        Err(_) => format!("0x{}", data_encoding::HEXLOWER.encode(bytes)),
     }
 }
 

@@ -5,7 +5,6 @@
 //! confirm reads with a majority, so a plain read may be stale. Each read therefore writes its
 //! value back conditionally. That write succeeds only if the value is still the latest.
 
-use std::fmt::Write as _;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -260,8 +259,15 @@ impl EngineApi for Api {
 }
 
 fn subject_of(key: &[u8]) -> String {
-    key.iter().fold(format!("{SUBJECTS}.k"), |mut subject, byte| {
-        let _ = write!(subject, "{byte:02x}");
-        subject
-    })
+    format!("{SUBJECTS}.k{}", data_encoding::HEXLOWER.encode(key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn subject_holds_the_key_in_lowercase_hexadecimal() {
+        assert_eq!(subject_of(b"a.\0\xff"), format!("{SUBJECTS}.k612e00ff"));
+    }
 }

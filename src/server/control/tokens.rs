@@ -13,6 +13,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use ring::hmac;
 
 use super::protocol::NAME_BYTES_MAX;
@@ -52,23 +53,14 @@ impl Token {
     /// Parses a token from 64 hexadecimal digits.
     #[must_use]
     pub fn from_hex(text: &str) -> Option<Self> {
-        let digits = text.as_bytes();
-        let mut bytes = [0; 32];
-        if digits.len() != 64 {
-            return None;
-        }
-        for (byte, pair) in bytes.iter_mut().zip(digits.chunks_exact(2)) {
-            let digit = |digit: u8| char::from(digit).to_digit(16);
-            *byte = u8::try_from(digit(pair[0])? * 16 + digit(pair[1])?).ok()?;
-        }
-        Some(Self(bytes))
+        let bytes = HEXLOWER_PERMISSIVE.decode(text.as_bytes()).ok()?;
+        bytes.try_into().ok().map(Self)
     }
 
     /// Formats the token as in a token file. The result is secret and must not be logged.
     #[must_use]
     pub fn to_hex(&self) -> String {
-        let digit = |half: u8| char::from_digit(half.into(), 16).unwrap_or('0');
-        self.0.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]).collect()
+        HEXLOWER.encode(&self.0)
     }
 }
 
@@ -359,4 +351,19 @@ fn parse_holder(line: &str) -> Result<Holder, String> {
     }
     let token = Token::from_hex(token).ok_or("the third word is not 64 hexadecimal digits")?;
     Ok(Holder { access, name: name.to_owned(), token })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn token_is_read_from_64_digits_in_either_case_and_written_in_lowercase() {
+        let token = Token::from_hex(&"0aFf".repeat(16)).unwrap();
+        assert_eq!(token.0[..], [0x0a, 0xff].repeat(16));
+        assert_eq!(token.to_hex(), "0aff".repeat(16));
+        for text in ["a".repeat(62), "a".repeat(63), "a".repeat(66), "g".repeat(64), "é".repeat(32)] {
+            assert_eq!(Token::from_hex(&text), None, "{text}");
+        }
+    }
 }

@@ -248,18 +248,11 @@ impl Reader<'_> {
 }
 
 fn parse_hex(hex: &str) -> Option<Color> {
-    if !hex.is_ascii() {
-        return None;
-    }
-    let digits: Vec<u8> = hex.chars().map(|c| c.to_digit(16).map(|digit| digit as u8)).collect::<Option<_>>()?;
-    match digits[..] {
-        [r, g, b] => Some(Color::Rgb(r * 17, g * 17, b * 17)),
-        [_, _, _, _, _, _] => {
-            let pair = |at: usize| digits[at] * 16 + digits[at + 1];
-            Some(Color::Rgb(pair(0), pair(2), pair(4)))
-        }
-        _ => None,
-    }
+    // In the short form, each digit stands for two.
+    let digits = if hex.len() == 3 { hex.chars().flat_map(|digit| [digit; 2]).collect() } else { hex.to_owned() };
+    let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes()).ok()?;
+    let [red, green, blue] = bytes.try_into().ok()?;
+    Some(Color::Rgb(red, green, blue))
 }
 
 impl ThemeFile {
@@ -396,4 +389,18 @@ pub(super) fn unused_colors(chain: &[ThemeFile]) -> Vec<String> {
         )
     };
     unused.map(warning).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hex_color_has_three_or_six_digits_in_either_case() {
+        assert_eq!(parse_hex("0aF"), Some(Color::Rgb(0x00, 0xaa, 0xff)));
+        assert_eq!(parse_hex("12aBc0"), Some(Color::Rgb(0x12, 0xab, 0xc0)));
+        for hex in ["", "12", "1234", "12345", "12345678", "12g", "+1+2+3", "é1"] {
+            assert_eq!(parse_hex(hex), None, "{hex}");
+        }
+    }
 }
