@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use super::dial::Proxy;
 use super::polled::tls::ClientTls;
 use super::secret::Secret;
+use crate::util::url::Url;
 
 /// Looks up an environment variable.
 pub(super) type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -50,7 +51,7 @@ pub(crate) struct ClientProfile {
 
 /// Whether any URL in a list that is separated by commas has a scheme that requires TLS.
 pub(crate) fn any_url_needs_tls(urls: &str) -> bool {
-    let schemes = urls.split(',').filter_map(|url| Some(url.split_once("://")?.0));
+    let schemes = urls.split(',').filter_map(|url| Url::split(url).scheme);
     schemes
         .map(|scheme| scheme.trim_matches([' ', '"', '\'']).to_ascii_lowercase())
         .any(|scheme| scheme == "tls" || scheme == "wss")

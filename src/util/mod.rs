@@ -25,3 +25,4 @@ mod tests;
 pub mod text;
 pub mod time;
 pub mod units;
+pub(crate) mod url;

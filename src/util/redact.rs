@@ -1,5 +1,7 @@
 //! Hides passwords and tokens in text that someone else wrote, such as a URL, a command or a log line.
 
+use super::url::Url;
+
 pub(crate) const HIDDEN: &str = "(hidden)";
 
 /// A field or a word whose name ends in one of these is followed by a secret.
@@ -10,9 +12,9 @@ const TOKEN_STARTS: [&str; 11] = ["hvs.", "hvb.", "hvr.", "s.", "b.", "eyJ", "K1
 
 /// Removes the user and the password from a URL or an address. Other text is returned as it is.
 pub(crate) fn without_login(url: &str) -> String {
-    let (scheme, rest) = url.split_at(url.find("://").map_or(0, |at| at + "://".len()));
-    match rest.rsplit_once('@') {
-        Some((login, address)) if !scheme.is_empty() || login.contains(':') => format!("{scheme}{address}"),
+    match Url::split(url) {
+        Url { scheme: Some(scheme), address, .. } => format!("{scheme}://{address}"),
+        Url { login: Some(login), address, .. } if login.contains(':') => address.to_owned(),
         _ => url.to_owned(),
     }
 }

@@ -9,6 +9,7 @@ use crate::cli::parse::list_parts;
 use crate::engine::{ENGINES, EngineDescriptor, Scheme};
 use crate::session::ClusterError;
 use crate::transport::address::{self, Purpose};
+use crate::util::url::Url;
 
 /// Parses the endpoints of an external engine into a scheme and addresses. Returns `None` if there
 /// is no scheme, which means that they are raft-tui nodes.
@@ -16,7 +17,7 @@ use crate::transport::address::{self, Purpose};
 /// The first endpoint's scheme applies to the whole list.
 pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<String>)>, TargetError> {
     let scheme_of = |endpoint: &String| {
-        let (scheme, _) = endpoint.split_once("://")?;
+        let scheme = Url::split(endpoint).scheme?;
         Some(Scheme::parse(scheme).ok_or_else(|| unknown_scheme(endpoint)))
     };
     let schemes = endpoints.iter().filter_map(scheme_of).collect::<Result<Vec<_>, _>>()?;
@@ -25,14 +26,10 @@ pub fn parse_endpoints(endpoints: &[String]) -> Result<Option<(Scheme, Vec<Strin
         return Err(TargetError::Setting("put one scheme before the first address; it applies to all of them".into()));
     }
     let address = |endpoint: &String| {
-        complete(split_scheme(endpoint).1, scheme.engine.default_port)
+        complete(Url::split(endpoint).rest, scheme.engine.default_port)
             .ok_or_else(|| TargetError::Address(format!("{scheme}HOST:{}", scheme.engine.default_port)))
     };
     Ok(Some((scheme, endpoints.iter().map(address).collect::<Result<_, _>>()?)))
-}
-
-fn split_scheme(url: &str) -> (&str, &str) {
-    url.split_once("://").unwrap_or(("", url))
 }
 
 fn has_port(address: &str) -> bool {
@@ -58,7 +55,7 @@ fn complete(address: &str, default_port: u16) -> Option<String> {
 
 /// Gives an engine's own client URL, such as `https://HOST:2379`, the scheme that its port implies.
 pub(super) fn with_engine_scheme(endpoint: &str) -> Option<String> {
-    let (scheme @ ("http" | "https"), rest) = split_scheme(endpoint) else { return None };
+    let Url { scheme: Some(scheme @ ("http" | "https")), rest, .. } = Url::split(endpoint) else { return None };
     let address = rest.trim_end_matches('/');
     if address.contains(['@', '/']) {
         return None;
@@ -70,7 +67,7 @@ pub(super) fn with_engine_scheme(endpoint: &str) -> Option<String> {
 }
 
 fn unknown_scheme(endpoint: &str) -> TargetError {
-    let scheme = split_scheme(endpoint).0.to_ascii_lowercase();
+    let scheme = Url::split(endpoint).scheme.unwrap_or_default().to_ascii_lowercase();
     let advice = match scheme.as_str() {
         "http" | "https" | "tls" => suggest_by_port(endpoint),
         "unix" | "unixs" => Some(format!("For a socket, use a form such as {}://unix:PATH", ENGINES[0].scheme)),
@@ -91,9 +88,10 @@ fn suggest_by_alias(scheme: &str) -> Option<String> {
 
 /// Suggests an endpoint for a URL or an address whose port is typical of an engine.
 pub(in crate::cli) fn suggest_by_port(url: &str) -> Option<String> {
-    let (scheme, rest) = split_scheme(url);
     // Drop the user and the password, which must not appear in a message.
-    let address = rest.rsplit('@').next()?.split('/').next()?;
+    let url = Url::split(url);
+    let scheme = url.scheme.unwrap_or_default();
+    let address = url.address.split('/').next()?;
     let port = port(address)?;
     let address = complete(address, port)?;
     let serves_api =
@@ -128,12 +126,12 @@ fn convert(engine: &EngineDescriptor, url: &str) -> Result<(bool, String), &'sta
     if let Some((scheme @ ("unix" | "unixs"), path)) = url.split_once(':') {
         return Ok((scheme == "unixs", format!("unix:{}", path.strip_prefix("//").unwrap_or(path))));
     }
-    let (scheme, rest) = split_scheme(url);
+    let Url { scheme, rest, .. } = Url::split(url);
     if rest.trim_end_matches('/').contains(['@', '/']) {
         return Err("has a user or a path, which is not supported");
     }
     let implied = |port| if engine.urls_imply_http_port { port } else { engine.default_port };
-    let (tls, port) = match scheme.to_ascii_lowercase().as_str() {
+    let (tls, port) = match scheme.unwrap_or_default().to_ascii_lowercase().as_str() {
         "https" => (true, implied(443)),
         "http" => (false, implied(80)),
         "" => (implies_tls(engine, rest), engine.default_port),
@@ -204,7 +202,7 @@ fn engine_hints(Scheme { engine, tls }: Scheme, addresses: &[String]) -> Vec<Str
         }
         _ => {}
     }
-    if first == split_scheme(addressing.default_url).1 && variable(engine.variables.endpoints).is_none() {
+    if first == Url::split(addressing.default_url).rest && variable(engine.variables.endpoints).is_none() {
         hints.push(format!("This is the default address; {} is not set", engine.variables.endpoints));
     }
     hints

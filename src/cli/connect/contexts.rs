@@ -31,6 +31,7 @@ use crate::util::input;
 use crate::util::redact::without_login;
 use crate::util::settings::{describe_toml_error, resolve_path};
 use crate::util::text::sanitize_str;
+use crate::util::url::Url;
 use clap::ValueEnum;
 
 /// The connection settings of one cluster.
@@ -190,7 +191,7 @@ pub enum TargetError {
     /// The scheme of an endpoint does not belong to any engine.
     #[error(
         "unknown scheme `{}://`: use {}, or HOST:PORT for raft-tui nodes",
-        sanitize_str(.0.split("://").next().unwrap_or_default()),
+        sanitize_str(Url::split(.0).scheme.unwrap_or_default()),
         scheme_hint()
     )]
     Scheme(String),

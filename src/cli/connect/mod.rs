@@ -39,6 +39,7 @@ use crate::transport::address;
 use crate::transport::address::Purpose;
 use crate::transport::tls::Tls;
 use crate::util::text::is_safe;
+use crate::util::url::Url;
 use contexts::{AccessArg, ClusterContext, ContextsFile, TargetError};
 use engine_args::EngineArgs;
 
@@ -323,8 +324,8 @@ impl ClusterTarget {
         }
         // Only the first address of a list needs a scheme, so it must not decide their order.
         let list = self.cluster.endpoints.join(",");
-        let scheme = list.split_once("://").map(|(scheme, _)| scheme);
-        let mut endpoints: Vec<_> = list.split(',').filter_map(|it| it.rsplit("://").next()).collect();
+        let scheme = Url::split(&list).scheme;
+        let mut endpoints: Vec<_> = list.split(',').map(|it| Url::split(it).rest).collect();
         endpoints.sort_unstable();
         let name = format!("{scheme:?} {endpoints:?} {:?} {:?}", route::flags(&self.cluster), self.cluster.group);
         Some(PastFile::new(&crate::util::settings::state_dir()?, &name))

@@ -15,6 +15,7 @@ use crate::engine::Scheme;
 use crate::engine::dial::{Dialer, Kube, KubeCluster, PodSelector, Proxy};
 use crate::util::sync::lock;
 use crate::util::text::{safe, shell_word};
+use crate::util::url::Url;
 
 /// The host that stands in for the pods until they are listed.
 const EVERY_POD: &str = "every-pod.invalid";
@@ -150,9 +151,10 @@ pub(in crate::cli) fn flags(cluster: &ClusterContext) -> Vec<(&'static str, Opti
 /// placeholder, which [`open`] replaces.
 pub(in crate::cli) fn endpoints(cluster: &ClusterContext) -> Vec<String> {
     let complete = |endpoint: &String| {
-        let (scheme, rest) = endpoint.split_at(endpoint.find("://").map_or(0, |at| at + 3));
+        let rest = Url::split(endpoint).rest;
+        let prefix = endpoint.strip_suffix(rest).unwrap_or_default();
         let lacks_host = cluster.kube.is_some() && (rest.is_empty() || rest.starts_with(':'));
-        if lacks_host { format!("{scheme}{EVERY_POD}{rest}") } else { endpoint.clone() }
+        if lacks_host { format!("{prefix}{EVERY_POD}{rest}") } else { endpoint.clone() }
     };
     cluster.endpoints.iter().map(complete).collect()
 }

@@ -18,6 +18,7 @@ use crate::session::launcher::Pods;
 use crate::transport::net::{Net as _, Tcp, Wire};
 use crate::util::sync::lock;
 use crate::util::text::{safe, shell_word};
+use crate::util::url::Url;
 
 /// How often the pods are listed while one fails or an address belongs to none.
 const LIST_INTERVAL: Duration = Duration::from_secs(4);
@@ -178,8 +179,7 @@ impl Kube {
 
     /// Returns the pods that a host, an address or a URL names.
     fn pods_at(&self, address: &str) -> Vec<Pod> {
-        let authority = address.rsplit("://").next().unwrap_or_default();
-        let host = bare_host(authority.trim_end_matches('/')).to_ascii_lowercase();
+        let host = bare_host(Url::split(address).rest.trim_end_matches('/')).to_ascii_lowercase();
         lock(&self.pods).iter().filter(|pod| pod.has_host(&host)).cloned().collect()
     }
 

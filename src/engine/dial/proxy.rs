@@ -22,6 +22,7 @@ use crate::engine::secret::{self, Origin, Protection, Secret};
 use crate::model::ConnectFailure;
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::{Net as _, Tcp, Wire};
+use crate::util::url::Url;
 
 const SOCKS: u8 = 5;
 const NO_LOGIN: u8 = 0;
@@ -54,15 +55,15 @@ impl FromStr for Proxy {
 
     fn from_str(url: &str) -> Result<Self, Self::Err> {
         const USAGE: &str = "write socks5://[USER:PASSWORD@]HOST:PORT or http://[USER:PASSWORD@]HOST:PORT";
-        let (scheme, rest) = url.trim().split_once("://").ok_or(USAGE)?;
-        let (scheme, default_port) = match &*scheme.to_ascii_lowercase() {
+        let url = Url::split(url.trim());
+        let (scheme, default_port) = match &*url.scheme.ok_or(USAGE)?.to_ascii_lowercase() {
             "socks5" | "socks5h" => ("socks5", 1080),
             "http" => ("http", 80),
             "https" => return Err("TLS to the proxy itself is not supported: use its http:// or socks5:// port"),
             _ => return Err(USAGE),
         };
-        let (login, host) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let host = host.trim_end_matches('/');
+        let login = url.login.unwrap_or_default();
+        let host = url.address.trim_end_matches('/');
         let address = if port(host).is_some() { host.to_owned() } else { format!("{host}:{default_port}") };
         address::check(&address, Purpose::Connect).map_err(|_| USAGE)?;
         let (user, password) = login.split_once(':').map_or((login, None), |(user, password)| (user, Some(password)));

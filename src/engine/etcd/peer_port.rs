@@ -15,6 +15,7 @@ use crate::engine::polled::track::{SourceRole, SourceSpec};
 use crate::model::{Cause, ConnectFailure};
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::BoxFuture;
+use crate::util::url::Url;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -40,7 +41,8 @@ struct Probe {
 }
 
 fn authority(url: &str) -> &str {
-    url.trim_end_matches('/').split_once("://").unwrap_or_default().1
+    let url = Url::split(url);
+    if url.scheme.is_some() { url.rest.trim_end_matches('/') } else { "" }
 }
 
 impl PeerPort {
@@ -94,7 +96,7 @@ impl PeerPort {
         let has_own_host =
             others().filter_map(|member| member.address.as_ref()).all(|other| address::host(other) != host);
         let other = &others().next().filter(|_| has_own_host)?.peer_address;
-        let expected = format!("{}://{host}:{}", other.split_once("://")?.0, authority(other).rsplit_once(':')?.1);
+        let expected = format!("{}://{host}:{}", Url::split(other).scheme?, authority(other).rsplit_once(':')?.1);
         let has_same_scheme = expected.starts_with("https:") == listed.starts_with("https:");
         if has_same_scheme && self.member.cluster.options.dialer.is_same(authority(&expected), authority(listed)) {
             return None;

@@ -11,6 +11,7 @@ use crate::server::control::tokens::is_valid_name;
 use crate::transport::address::{self, Purpose};
 use crate::transport::net::BoxFuture;
 use crate::util::text::nearest;
+use crate::util::url::Url;
 
 const USAGE: &str = "on etcd, write `transfer NAME`, `step-down`, `member add NAME PEER-URL`, `member promote NAME`, \
                      `member remove NAME`, `member replace OLD NAME PEER-URL`, `defrag` or `reclaim`";
@@ -34,9 +35,9 @@ fn parse(line: &str) -> Result<Option<EtcdOperation>, GrammarError> {
     let invalid = |message: &str| GrammarError { message: message.to_owned(), offset: 0 };
     let new_member = |name: &str, url: &str| {
         let url = url.trim_end_matches('/');
-        let address = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
-        let is_valid =
-            is_valid_name(name) && address.is_some_and(|address| address::check(address, Purpose::Advertise).is_ok());
+        let Url { scheme, rest, .. } = Url::split(url);
+        let is_http = matches!(scheme, Some("http" | "https"));
+        let is_valid = is_valid_name(name) && is_http && address::check(rest, Purpose::Advertise).is_ok();
         is_valid
             .then(|| (name.to_owned(), url.to_owned()))
             .ok_or_else(|| invalid("a new member needs a name and its peer URL, as in `cp-4 https://10.0.0.4:2380`"))

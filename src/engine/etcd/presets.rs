@@ -13,6 +13,7 @@ use super::bolt;
 use crate::engine::Preset;
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::transport::address::{self, Purpose};
+use crate::util::url::Url;
 
 const ENDPOINT: &str = "etcd+tls://127.0.0.1:2379";
 
@@ -93,7 +94,8 @@ fn client_addresses(database: &Path, settings: &Path) -> Vec<String> {
     if peer_urls.is_empty() {
         peer_urls = from_settings(&fs::read_to_string(settings).unwrap_or_default());
     }
-    let hosts = peer_urls.iter().filter_map(|url| Some(url.split_once("://")?.1.rsplit_once(':')?.0));
+    let urls = peer_urls.iter().map(|url| Url::split(url)).filter(|url| url.scheme.is_some());
+    let hosts = urls.filter_map(|url| Some(url.rest.rsplit_once(':')?.0));
     let addresses = hosts.map(|host| format!("{host}:{}", super::ENGINE.default_port));
     addresses.filter(|address| address::check(address, Purpose::Connect).is_ok()).take(MEMBERS_MAX).collect()
 }

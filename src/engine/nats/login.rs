@@ -10,6 +10,7 @@ use serde_json::Value;
 use crate::engine::login::{ClientPort, ClientProfile, LoginFiles, Lookup, UserKey, any_url_needs_tls};
 use crate::engine::secret::{Clearance, Secret};
 use crate::util::input;
+use crate::util::url::Url;
 
 pub(super) const FILES: LoginFiles =
     LoginFiles { key_variables: &["NATS_CREDS", "NATS_NKEY"], url_variable: "NATS_URL", parse_key, profile };
@@ -56,15 +57,15 @@ pub(super) fn sign(key: &UserKey, clearance: Clearance, nonce: &str, connect: &m
 
 /// Splits a URL or an address into its login, if any, and its host.
 fn split_url(url: &str) -> (Option<&str>, &str) {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest).trim().trim_end_matches('/');
-    let (login, address) = rest.rsplit_once('@').map_or((None, rest), |(login, address)| (Some(login), address));
+    let Url { login, address, .. } = Url::split(url.trim());
+    let address = address.trim_end_matches('/');
     let host = address.rsplit_once(':').filter(|_| !address.ends_with(']')).map_or(address, |(host, _)| host);
     (login, if ["", "localhost"].contains(&host) { "127.0.0.1" } else { host })
 }
 
 /// Whether a context's value names the place of a secret, and must not be sent as the secret.
 fn is_reference(value: &str) -> bool {
-    ["env://", "file://", "op://", "nsc://"].iter().any(|scheme| value.starts_with(scheme))
+    matches!(Url::split(value).scheme, Some("env" | "file" | "op" | "nsc"))
 }
 
 /// Replaces `$NAME` and `${NAME}`, as the `nats` command does in paths.

@@ -12,6 +12,7 @@ use crate::engine::polled::reading::{ListedMember, RaftPosition, SourceError, So
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::Role;
 use crate::transport::address::{self, Purpose};
+use crate::util::url::Url;
 
 /// The reply of `/v1/sys/health`, whatever its status code.
 #[derive(Debug, Deserialize)]
@@ -40,9 +41,9 @@ pub(super) struct MemberStatus {
 
 /// `HOST:PORT` of a URL.
 fn authority(url: &Value) -> Option<String> {
-    let (scheme, rest) = url.as_str()?.split_once("://")?;
+    let Url { scheme, rest, .. } = Url::split(url.as_str()?);
     let rest = rest.split('/').next()?;
-    let candidates = [rest.to_owned(), format!("{rest}:{}", if scheme == "https" { 443 } else { 80 })];
+    let candidates = [rest.to_owned(), format!("{rest}:{}", if scheme? == "https" { 443 } else { 80 })];
     candidates.into_iter().find(|address| address::check(address, Purpose::Connect).is_ok())
 }
 

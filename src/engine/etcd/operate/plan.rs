@@ -10,6 +10,7 @@ use crate::engine::etcd::messages::Member;
 use crate::engine::plan::Concern;
 use crate::util::text::{shell_path, shell_word};
 use crate::util::units::size;
+use crate::util::url::Url;
 
 /// The placeholder ID of a member that a plan will add. etcd never assigns this ID.
 pub(super) const NEW: u64 = 0;
@@ -185,7 +186,7 @@ fn notes(operation: &EtcdOperation, survey: &Survey) -> Vec<String> {
             .members
             .iter()
             .flat_map(SurveyedMember::peer_urls)
-            .all(|url| url.split(':').next() != peer_url.split(':').next())
+            .all(|url| Url::split(&url).scheme != Url::split(peer_url).scheme)
     {
         notes.push("the new peer URL has another scheme than those of all members; check http and https".to_owned());
     }

@@ -12,6 +12,7 @@ use x509_parser::prelude::{
 
 use crate::transport::certificate::Expiry;
 use crate::util::text::{clip, sanitize_str};
+use crate::util::url::Url;
 
 const ANY_POLICY: &str = "2.5.29.32.0";
 
@@ -83,8 +84,8 @@ fn is_malformed_name(name: &GeneralName<'_>) -> bool {
     match name {
         GeneralName::DNSName(text) | GeneralName::RFC822Name(text) => !text.is_ascii(),
         GeneralName::URI(uri) => {
-            let host =
-                uri.split_once("://").and_then(|(_, rest)| rest.split(['/', '?', '#']).next()).unwrap_or_default();
+            let Url { scheme, rest, .. } = Url::split(uri);
+            let host = scheme.and(rest.split(['/', '?', '#']).next()).unwrap_or_default();
             let is_bad_host = host.contains(' ') || host.contains("..") || host.starts_with('.') || host.ends_with('.');
             !uri.is_ascii() || uri.contains(char::is_control) || is_bad_host
         }
