@@ -25,7 +25,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::storage::fjall::worker_failure;
 use crate::util::durable;
-use crate::util::text::{is_safe, sanitize_str};
+use crate::util::text::{safe, sanitize_str};
 
 /// The default value of `--log-level`.
 pub(crate) const DEFAULT_LEVEL: &str = "info,fjall=warn,lsm_tree=warn";
@@ -282,7 +282,7 @@ where
         // to the metadata's target.
         let metadata = event.metadata();
         let target = fields.log_target.as_deref().unwrap_or_else(|| metadata.target());
-        writeln!(out, " {:>5} {}: {}{}", metadata.level(), safe(target), fields.message, fields.others)
+        writeln!(out, " {:>5} {}: {}{}", metadata.level(), one_line(target), fields.message, fields.others)
     }
 }
 
@@ -301,11 +301,8 @@ impl<S: Subscriber> Layer<S> for DatabaseErrors {
 }
 
 /// Joins multiple lines with ` | `, and escapes terminal control characters.
-fn safe(text: &str) -> String {
-    text.split('\n')
-        .map(|line| if is_safe(line) { line.to_owned() } else { sanitize_str(line) })
-        .collect::<Vec<_>>()
-        .join(" | ")
+fn one_line(text: &str) -> String {
+    text.split('\n').map(safe).collect::<Vec<_>>().join(" | ")
 }
 
 #[derive(Default)]
@@ -318,12 +315,12 @@ struct Fields {
 impl Fields {
     fn add(&mut self, name: &str, value: &str) {
         match name {
-            "message" => self.message = safe(value),
+            "message" => self.message = one_line(value),
             "log.target" => self.log_target = Some(value.to_owned()),
             "log.module_path" | "log.file" | "log.line" => {}
             _ => {
                 // Writing to a string cannot fail.
-                let _ = write!(self.others, " {name}={}", safe(value));
+                let _ = write!(self.others, " {name}={}", one_line(value));
             }
         }
     }

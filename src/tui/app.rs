@@ -22,7 +22,6 @@ use super::replay::{self, Replay};
 use super::seek::Seek;
 use super::state::{DisplayState, InputMode, State};
 use super::terminal::Screen;
-use super::widgets::text::sanitize;
 use super::{ExitReason, TuiError, TuiOptions, capture, changes, glyphs, layout, update, view};
 use crate::model::grammar::Grammar;
 use crate::model::{Answer, Observation, RefusalCode, Request};
@@ -31,6 +30,7 @@ use crate::recording::{DEFAULT_LIMIT_BYTES, FILE_LIMIT_BYTES, Record, RecordedLa
 use crate::session::{Channels, Session};
 use crate::util::output;
 use crate::util::signals::{self, Signals};
+use crate::util::text::safe;
 use crate::util::time::RealTime;
 
 /// The tick interval while the dashboard is idle.
@@ -79,7 +79,7 @@ pub(crate) async fn run(session: Session, options: TuiOptions) -> Result<ExitRea
     app.state.layout.set_automatic(app.options.diagram.is_none() && app.state.presentation.is_none());
     layout::apply_automatic(&mut app.state);
     if let Some(notice) = app.options.attachment.notice.take() {
-        update::toast(&mut app.state, Tone::Warn, sanitize(&notice));
+        update::toast(&mut app.state, Tone::Warn, safe(&notice));
     }
     if app.options.tour {
         tour::begin(&mut app.state);
@@ -283,7 +283,7 @@ impl App {
         let written = forms.iter().try_for_each(|(end, text)| std::fs::write(file.with_extension(end), text));
         let (tone, text) = match written {
             Ok(()) => (Tone::Info, format!("saved: {}, also as .ansi and .txt", file.display())),
-            Err(error) => (Tone::Bad, format!("the screen was not saved: {}", sanitize(&error.to_string()))),
+            Err(error) => (Tone::Bad, format!("the screen was not saved: {}", safe(&error.to_string()))),
         };
         update::toast(self.shown_mut(), tone, text);
     }
@@ -296,7 +296,7 @@ impl App {
                 (Tone::Warn, format!("saved {}; {note}", file.display()))
             }
             Ok(()) => (Tone::Info, format!("saved: raft-tui replay {}", crate::util::text::shell_path(&file))),
-            Err(error) => (Tone::Bad, sanitize(&error.to_string())),
+            Err(error) => (Tone::Bad, safe(&error.to_string())),
         };
         update::toast(self.shown_mut(), tone, text);
     }
@@ -305,7 +305,7 @@ impl App {
     fn update_record_file(&mut self, file: &mut GrowingFile) {
         let Some(path) = self.options.record.as_ref().filter(|path| !output::is_stream(path)) else { return };
         if let Err(error) = file.update(path, &self.recorder.recording()) {
-            update::toast(self.shown_mut(), Tone::Bad, sanitize(&format!("cannot save the recording: {error}")));
+            update::toast(self.shown_mut(), Tone::Bad, safe(&format!("cannot save the recording: {error}")));
         }
     }
 
@@ -470,13 +470,13 @@ impl App {
                 self.update_displays(DisplayState::invalidate);
                 self.show_theme_warning();
             }
-            Some(Err(error)) => update::toast(self.shown_mut(), Tone::Bad, sanitize(&error.brief())),
+            Some(Err(error)) => update::toast(self.shown_mut(), Tone::Bad, safe(&error.brief())),
         }
     }
 
     /// Shows the theme's first warning, if any.
     fn show_theme_warning(&mut self) {
-        if let Some(warning) = self.theme.active.warnings.first().map(|warning| sanitize(warning)) {
+        if let Some(warning) = self.theme.active.warnings.first().map(|warning| safe(warning)) {
             update::toast(self.shown_mut(), Tone::Warn, warning);
         }
     }
@@ -524,7 +524,7 @@ impl App {
             }
             Effect::Theme(name) => match self.theme.choose(&name) {
                 Ok(()) => return Ok(self.dispatch(UiEvent::ThemeChanged { name: self.theme.active.name.clone() })),
-                Err(error) => update::toast(self.shown_mut(), Tone::Warn, sanitize(&error.to_string())),
+                Err(error) => update::toast(self.shown_mut(), Tone::Warn, safe(&error.to_string())),
             },
             Effect::StartDrill(request) => self.drills.start(request),
             Effect::AbortDrill => self.drills.abort(),

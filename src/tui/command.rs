@@ -5,7 +5,6 @@
 use std::borrow::Cow;
 
 use super::elements::Tone;
-use super::widgets::text::sanitize;
 use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{
@@ -13,6 +12,7 @@ use crate::model::{
     policy,
 };
 use crate::raft::NodeId;
+use crate::util::text::safe;
 
 /// The clock speeds that the `<` and `>` keys step through.
 const PACES: [Pace; 7] = [
@@ -42,7 +42,7 @@ pub(crate) fn line(grammar: Grammar, operation: &Operation) -> String {
     match operation {
         Operation::Pause(target) => format!("freeze {target}"),
         Operation::Unpause(target) => format!("thaw {target}"),
-        _ => sanitize(&grammar.print(operation)),
+        _ => safe(&grammar.print(operation)),
     }
 }
 
@@ -67,9 +67,9 @@ pub(crate) fn forecast(
         return Some(Err(reason.to_owned()));
     }
     let expected =
-        insight::forecast(view, &operation).map(|it| sanitize(&insight::brief_forecast(&it))).unwrap_or_default();
+        insight::forecast(view, &operation).map(|it| safe(&insight::brief_forecast(&it))).unwrap_or_default();
     if let Operation::Members(change) = &operation {
-        let plan = MemberPlan::of(view, change).map_err(|refused| sanitize(&refused.message));
+        let plan = MemberPlan::of(view, change).map_err(|refused| safe(&refused.message));
         return Some(plan.map(|plan| format!("{}; {expected}", plan.tolerance())));
     }
     (!expected.is_empty()).then_some(Ok(expected))
@@ -111,5 +111,5 @@ pub(crate) fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
         Answer::Status(view) => insight::summary(view),
         answer => narrate::describe_answer_with(answer, grammar.commands()),
     };
-    (sanitize(&text), tone)
+    (safe(&text), tone)
 }

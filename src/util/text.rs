@@ -17,6 +17,7 @@
 //!
 //! The output never contains control, bidi or invisible characters. Widths follow `unicode-width`.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -152,21 +153,61 @@ pub(crate) fn escape_markup(text: &str) -> String {
 /// Returns the width of `text` in terminal cells.
 #[must_use]
 pub fn width(text: &str) -> usize {
-    UnicodeWidthStr::width(text)
+    // Fast path: each ASCII character takes one cell.
+    if text.is_ascii() { text.len() } else { UnicodeWidthStr::width(text) }
 }
 
 /// Truncates already sanitized text to `cells` terminal cells, ending with `…` if it was too long.
 pub(crate) fn clip(text: &str, cells: usize) -> String {
-    let fits = graphemes_within(text, cells);
-    let available = cells.saturating_sub(1);
-    if fits == text.len() {
-        return text.to_owned();
+    clip_with(text, cells, "…").into_owned()
+}
+
+/// Like [`clip`], with another `ellipsis` of one cell.
+pub(crate) fn clip_with<'a>(text: &'a str, cells: usize, ellipsis: &str) -> Cow<'a, str> {
+    if graphemes_within(text, cells) == text.len() {
+        return Cow::Borrowed(text);
     }
-    let mut cut = text.get(..graphemes_within(text, available)).unwrap_or_default().to_owned();
-    if cells > 0 {
-        cut.push('…');
+    let Some(available) = cells.checked_sub(1) else { return Cow::Borrowed("") };
+    let (kept, _) = text.split_at(graphemes_within(text, available));
+    Cow::Owned(format!("{kept}{ellipsis}"))
+}
+
+/// Returns the first `count` characters of text that is not yet sanitized, and `…` if it has more.
+pub(crate) fn first_chars(text: &str, count: usize) -> String {
+    let (kept, rest) = split_after_chars(text, count);
+    if rest.is_empty() { kept.to_owned() } else { format!("{kept}…") }
+}
+
+/// Wraps `text` at spaces into lines of `cells` cells. Each line after the first begins with
+/// `indent`, which consists of spaces.
+pub(crate) fn wrap(text: &str, cells: usize, indent: &str) -> Vec<String> {
+    let available = cells.saturating_sub(indent.len()).max(2);
+    let has_words = |line: &str| line.contains(|c| c != ' ');
+    let mut lines = Vec::new();
+    let mut line = String::new();
+    for mut word in text.split(' ') {
+        if has_words(&line) && width(&line) + 1 + width(word) > cells {
+            lines.push(std::mem::replace(&mut line, indent.to_owned()));
+        }
+
+        // Split a word that is longer than a line. Each of its characters may take two cells.
+        while width(word) > available {
+            let (head, rest) = split_after_chars(word, available / 2);
+            lines.push(std::mem::replace(&mut line, indent.to_owned()) + head);
+            word = rest;
+        }
+
+        if has_words(&line) {
+            line.push(' ');
+        }
+        line.push_str(word);
     }
-    cut
+    lines.push(line);
+    lines
+}
+
+fn split_after_chars(text: &str, count: usize) -> (&str, &str) {
+    text.split_at(text.chars().take(count).map(char::len_utf8).sum())
 }
 
 /// Suggests the candidate closest to `word`, allowing up to two typos or a prefix match. Case is

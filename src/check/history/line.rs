@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{Call, CallResult, HistoryEvent, HistoryRecord};
 use crate::raft::{Index, NodeId, Term};
 use crate::util::codec::{EXACT_MAX, base64, from_base64};
-use crate::util::text::sanitize_str;
+use crate::util::text::{first_chars, sanitize_str};
 
 /// The first line of a history, which gives the format version.
 pub(crate) const HEADER: &str = r#"{"e":"start","version":1}"#;
@@ -244,6 +244,5 @@ pub fn read(text: &str) -> Result<Vec<HistoryRecord>, InvalidHistory> {
 }
 
 fn excerpt(text: &str) -> String {
-    let short: String = text.chars().take(EXCERPT_CHARS).collect();
-    sanitize_str(&short) + if short.len() < text.len() { "…" } else { "" }
+    sanitize_str(&first_chars(text, EXCERPT_CHARS))
 }

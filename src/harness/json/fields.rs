@@ -12,6 +12,7 @@ use super::CommandError;
 use crate::check::trace::json::from_base64;
 use crate::raft::{MessageKind, NodeId};
 use crate::util::codec::describe_json_error;
+use crate::util::text::first_chars;
 
 /// Error messages quote at most this many characters of an invalid value.
 const ECHO_CHARS_MAX: usize = 100;
@@ -95,11 +96,7 @@ impl Fields {
 
 /// Builds the error for an invalid field value, truncating the value if it is long.
 pub(super) fn invalid(field: &'static str, value: &str, expected: &'static str) -> CommandError {
-    let mut shown: String = value.chars().take(ECHO_CHARS_MAX).collect();
-    if shown.len() < value.len() {
-        shown.push('…');
-    }
-    CommandError::InvalidValue { field, value: shown, expected }
+    CommandError::InvalidValue { field, value: first_chars(value, ECHO_CHARS_MAX), expected }
 }
 
 pub(super) fn one_or_many<T>(value: &Value, one: impl Fn(&Value) -> Option<T>) -> Option<Vec<T>> {

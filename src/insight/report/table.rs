@@ -249,18 +249,21 @@ fn fault_injection(view: &ClusterView) -> Option<String> {
 
 /// Wraps text at [`COLUMNS`] and indents the continuation lines.
 pub(crate) fn wrap(indent: &str, text: &str) -> Vec<String> {
-    let mut lines = Vec::new();
-    let mut line = indent.to_owned();
-    for word in text.split_whitespace() {
-        let word = clip(word, COLUMNS - 4);
-        if !line.trim().is_empty() && width(&line) + 1 + width(&word) > COLUMNS {
-            lines.push(std::mem::replace(&mut line, format!("{indent}  ")));
-        }
-        if !line.trim().is_empty() {
-            line.push(' ');
-        }
-        line.push_str(&word);
+    // A word that is too long for a continuation line is clipped instead of split.
+    let words: Vec<_> = text.split_whitespace().map(|word| clip(word, COLUMNS - 4)).collect();
+    let lines = crate::util::text::wrap(&words.join(" "), COLUMNS - indent.len(), "  ");
+    lines.iter().map(|line| format!("{indent}{line}")).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wrapped_text_hangs_below_its_indent_and_clips_long_words() {
+        let [a, b] = ["a".repeat(74), "b".repeat(75)];
+        let clipped = "b".repeat(73) + "…";
+        let expected = [format!("  {a} x"), "    y".to_owned(), format!("    {clipped}")];
+        assert_eq!(wrap("  ", &format!(" {a}  x\ny {b}")), expected);
     }
-    lines.push(line);
-    lines
 }

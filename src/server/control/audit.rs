@@ -23,7 +23,7 @@ use tokio::sync::oneshot;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::util::durable;
-use crate::util::text::{clip, is_safe, sanitize_str, utc};
+use crate::util::text::{clip, safe, utc};
 
 /// The name of the audit log file in the data directory.
 pub const FILE: &str = "audit.log";
@@ -235,10 +235,7 @@ impl Log {
 
     fn append(&mut self, at: SystemTime, entry: AuditEntry, missing: u64) -> io::Result<()> {
         self.number += 1;
-        let sanitize = |text: String| {
-            let text = if is_safe(&text) { text } else { sanitize_str(&text) };
-            clip(&text, FIELD_CELLS)
-        };
+        let sanitize = |text: String| clip(&safe(&text), FIELD_CELLS);
         let line = Line {
             version: 1,
             number: self.number,

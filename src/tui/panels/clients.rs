@@ -10,7 +10,8 @@ use crate::model::{Answer, Operation, OperationId, SafetyRule, SafetyVerdict};
 use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::text::{Span, padded, sanitize, span, truncate, wrap};
+use crate::tui::widgets::text::{Span, padded, span, truncate, wrap};
+use crate::util::text::safe;
 use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::{checks, clock, duration};
 
@@ -118,8 +119,8 @@ fn verdict(state: &State, theme: &Theme) -> Vec<Span> {
     };
     let text = match &line.verdict {
         SafetyVerdict::Ok => format!("so far, in {}", checks(line.checks)),
-        SafetyVerdict::Violated { evidence, .. } => format!("VIOLATED: {}", sanitize(evidence)),
-        SafetyVerdict::Unknown { reason } => format!("unknown: {}", sanitize(reason)),
+        SafetyVerdict::Violated { evidence, .. } => format!("VIOLATED: {}", safe(evidence)),
+        SafetyVerdict::Unknown { reason } => format!("unknown: {}", safe(reason)),
     };
     vec![span("linearizable: ", muted), span(text, theme.style(safety::slot(&line.verdict)))]
 }

@@ -9,7 +9,8 @@ use crate::tui::command;
 use crate::tui::elements::{Detail, Pane};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::text::{Span, sanitize};
+use crate::tui::widgets::text::Span;
+use crate::util::text::safe;
 
 /// The state of the Why page.
 #[derive(Clone, Debug, Default)]
@@ -81,12 +82,12 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         } else {
             (if position == 0 { "but" } else { "also" }, finding.to_string())
         };
-        lines.extend(labeled(label, &sanitize(&text), health::slot_of(finding), theme, columns));
+        lines.extend(labeled(label, &safe(&text), health::slot_of(finding), theme, columns));
         for (at, line) in finding.evidence.iter().enumerate() {
-            lines.extend(labeled(if at == 0 { "evidence" } else { "" }, &sanitize(line), Slot::Muted, theme, columns));
+            lines.extend(labeled(if at == 0 { "evidence" } else { "" }, &safe(line), Slot::Muted, theme, columns));
         }
         if finding.remedy.is_none() {
-            lines.extend(labeled("next", &sanitize(&finding.next_step.to_string()), Slot::Text, theme, columns));
+            lines.extend(labeled("next", &safe(&finding.next_step.to_string()), Slot::Text, theme, columns));
         }
     }
     if let Some(lesson) = lesson_of_paper_rules(&view) {
@@ -102,13 +103,13 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
             topic => topic.to_string(),
         };
         let slot = if selected.reason.is_healthy() { Slot::Text } else { Slot::Warn };
-        lines.extend(labeled(&about, &sanitize(&selected.reason.to_string()), slot, theme, columns));
+        lines.extend(labeled(&about, &safe(&selected.reason.to_string()), slot, theme, columns));
         if let Some(next) = selected.next_step.filter(|_| cluster.findings.is_empty()) {
-            lines.extend(labeled("next", &sanitize(&next.to_string()), Slot::Text, theme, columns));
+            lines.extend(labeled("next", &safe(&next.to_string()), Slot::Text, theme, columns));
         }
     }
     for (at, line) in insight::unmeasured(&view, &[]).iter().enumerate() {
-        lines.extend(labeled(if at == 0 { "unknown" } else { "" }, &sanitize(line), Slot::Muted, theme, columns));
+        lines.extend(labeled(if at == 0 { "unknown" } else { "" }, &safe(line), Slot::Muted, theme, columns));
     }
     if let Some(remedy) = remedy(state) {
         lines.push(Vec::new());

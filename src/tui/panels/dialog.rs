@@ -30,9 +30,10 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{perform, send, toast};
 use crate::tui::widgets::frame::{draw_popup, inset};
-use crate::tui::widgets::text::{Span, sanitize, span, width};
+use crate::tui::widgets::text::{Span, span, width};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
 use crate::tui::widgets::{TextView, labeled_lines};
+use crate::util::text::safe;
 use crate::util::time::RealTime;
 
 /// How long a new dialog ignores keys. A key that arrives this soon was meant for the previous
@@ -250,7 +251,7 @@ pub(crate) fn preview(state: &mut State, operation: &Operation) -> bool {
     }
     let operation = impact::resolve(&state.view, operation.clone());
     let Some(impact) = impact::estimate(&state.view, &operation).filter(Impact::is_mild) else { return false };
-    let expected = sanitize(&insight::describe_expected_effect(&state.view, &operation));
+    let expected = safe(&insight::describe_expected_effect(&state.view, &operation));
     let preview = Preview { operation, impact, expected, opened_at: state.clock.now() };
     state.mode = InputMode::Dialog(Dialog::Preview(Box::new(preview)));
     state.toast = None;
@@ -265,7 +266,7 @@ pub(crate) fn refresh_forecast(state: &mut State) {
         Dialog::Confirm(confirm) => (&confirm.operation, &mut confirm.expected),
         Dialog::Arm(_) | Dialog::Pick(_) => return,
     };
-    let now = sanitize(&insight::describe_expected_effect(&state.view, operation));
+    let now = safe(&insight::describe_expected_effect(&state.view, operation));
     state.display.invalidate_if(now != *expected);
     *expected = now;
 }
@@ -290,7 +291,7 @@ pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impa
     let drill = None;
     let error = None;
     let opened_at = state.clock.now();
-    let expected = sanitize(&insight::describe_expected_effect(&state.view, &operation));
+    let expected = safe(&insight::describe_expected_effect(&state.view, &operation));
     let confirm = Confirm { operation, impact, expected, typed, drill, error, opened_at };
     state.mode = InputMode::Dialog(Dialog::Confirm(Box::new(confirm)));
     state.toast = None;
@@ -424,7 +425,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
     } {
         Ok(Duration::ZERO) => Err(String::from("the duration cannot be zero: try 15m")),
         Ok(duration) => Ok(duration),
-        Err(error) => Err(sanitize(&error.to_string())),
+        Err(error) => Err(safe(&error.to_string())),
     };
     match duration {
         Ok(duration) => {
@@ -495,7 +496,7 @@ fn run_confirmed(
     };
     if !now.as_ref().is_some_and(same) {
         let now = match now {
-            Some(now) if !now.is_mild() => sanitize(&insight::describe_expected_effect(&state.view, &operation)),
+            Some(now) if !now.is_mild() => safe(&insight::describe_expected_effect(&state.view, &operation)),
             Some(_) | None => String::from("leader and quorum are now safe"),
         };
         toast(state, Tone::Warn, format!("the cluster has changed, nothing was done: {now}"));
@@ -551,7 +552,7 @@ pub(crate) fn paste(state: &mut State, text: &str) {
         && arm.field != Field::Time
     {
         arm.field = Field::Reason;
-        arm.reason = prompt::insert(&arm.reason, sanitize(text.trim()).as_str(), MAX_INPUT_LEN);
+        arm.reason = prompt::insert(&arm.reason, safe(text.trim()).as_str(), MAX_INPUT_LEN);
         return;
     }
     toast(state, Tone::Warn, String::from("pasting does not work here: type the answer"));
@@ -612,7 +613,7 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
     let text = theme.style(Slot::Text);
     let available = text_width(area);
     let mut lines = Vec::new();
-    push_labeled(&mut lines, theme, available, "cluster", &sanitize(&state.view.name), theme.style(Slot::Title));
+    push_labeled(&mut lines, theme, available, "cluster", &safe(&state.view.name), theme.style(Slot::Title));
     let what = match arm.access {
         Access::Chaos => "submit commands and inject faults: crash, cut, delay",
         Access::Viewer | Access::Operator => "submit commands; no faults",
@@ -679,7 +680,7 @@ fn draw_choice(state: &State, pick: &ChoiceDialog, theme: &Theme, area: Rect, bu
     let text = theme.style(Slot::Text);
     let available = text_width(area);
     let mut lines = Vec::new();
-    let name = sanitize(&state.view.name);
+    let name = safe(&state.view.name);
     let title = match pick.question {
         Question::Disarm => {
             push_labeled(&mut lines, theme, available, "cluster", &name, theme.style(Slot::Title));
@@ -749,7 +750,7 @@ fn impact_lines(
     let mut lines = Vec::new();
     push_labeled(&mut lines, theme, available, "do", format!("{}   {takes}", impact.line).trim_end(), style);
     push_labeled(&mut lines, theme, available, "on", &format!("{}; {}", impact.target, impact.count), text);
-    let cluster = format!("{}   {}", sanitize(&state.view.name), header::mode_label(state));
+    let cluster = format!("{}   {}", safe(&state.view.name), header::mode_label(state));
     push_labeled(&mut lines, theme, available, "cluster", &cluster, theme.style(Slot::Title));
     push_labeled(&mut lines, theme, available, "lasts", impact.duration, text);
     push_labeled(&mut lines, theme, available, "expect", expected, text);

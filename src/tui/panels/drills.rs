@@ -27,8 +27,9 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{send, toast, warn};
 use crate::tui::widgets::frame::{draw_popup, inset};
-use crate::tui::widgets::text::{Span, sanitize, span, wrap, wrap_lines};
+use crate::tui::widgets::text::{Span, span, wrap, wrap_lines};
 use crate::tui::widgets::{ListView, TextView, labeled_lines};
+use crate::util::text::safe;
 use crate::util::units::{duration, exact_duration};
 
 /// The maximum width of the panel.
@@ -249,7 +250,7 @@ fn confirm_and_start(state: &mut State) -> Vec<Effect> {
         .min_by_key(|(_, impact)| impact.is_mild());
     match worst {
         Some((operation, impact)) if state.session.attachment().is_production => {
-            dialog::open_confirm(state, operation, Impact { confirmation: sanitize(&state.view.name), ..impact });
+            dialog::open_confirm(state, operation, Impact { confirmation: safe(&state.view.name), ..impact });
         }
         None if state.session.attachment().is_production => {
             return warn(
@@ -347,7 +348,7 @@ fn lay_out<'a>(
 
 pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, body: Rect, buf: &mut Buffer) {
     let (title, note, lines, area) = lay_out(state, drills, theme, body);
-    let inner = inset(draw_popup(state, theme, &sanitize(title), &[span(note, theme.style(Slot::Muted))], area, buf));
+    let inner = inset(draw_popup(state, theme, &safe(title), &[span(note, theme.style(Slot::Muted))], area, buf));
     if state.drill.is_none() && !drills.shows_plan && drills.selected_drill().is_some() {
         let [start, end] = [drills.selected, drills.selected + 1]
             .map(|count| list_lines(&drills.all[..count], theme, inner.width).len());
@@ -359,7 +360,7 @@ pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, body: Rec
 
 /// Appends a label and a value, wrapping the value as needed.
 fn push_labeled(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, value: &str, style: Style) {
-    lines.extend(labeled_lines(theme, word, LABEL_WIDTH, &sanitize(value), style, columns));
+    lines.extend(labeled_lines(theme, word, LABEL_WIDTH, &safe(value), style, columns));
 }
 
 /// Returns the name and the wrapped hypothesis of each drill.
@@ -500,8 +501,8 @@ fn condition_line(
     };
     vec![
         span(format!("{word:<LABEL_WIDTH$}"), theme.style(slot)),
-        span(sanitize(condition), theme.style(Slot::Text)),
-        span(format!(": {}", sanitize(seen)), theme.style(Slot::Muted)),
+        span(safe(condition), theme.style(Slot::Text)),
+        span(format!(": {}", safe(seen)), theme.style(Slot::Muted)),
     ]
 }
 
@@ -510,7 +511,7 @@ fn report_lines(end: &DrillResult, theme: &Theme, columns: u16) -> Lines {
     for (at, line) in end.lines.iter().enumerate() {
         let style = theme.style(if at == 0 { verdict_slot(end.verdict) } else { Slot::Text });
         let indent = line.len() - line.trim_start().len();
-        let parts = wrap(&sanitize(line.trim_start()), columns.saturating_sub(u16::try_from(indent).unwrap_or(0)));
+        let parts = wrap(&safe(line.trim_start()), columns.saturating_sub(u16::try_from(indent).unwrap_or(0)));
         lines.extend(parts.into_iter().map(|part| vec![span(format!("{:indent$}{part}", ""), style)]));
     }
     lines.push(Vec::new());

@@ -13,7 +13,8 @@ use crate::tui::layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::context::DrawContext;
-use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::tui::widgets::text::{Span, span};
+use crate::util::text::safe;
 use crate::util::time::ClusterTime;
 use crate::util::units::clock;
 
@@ -88,7 +89,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) ->
         push_field("on disk", &who, Slot::Text);
     }
     let reason = insight::diagnose_topic(&state.view, Topic::Entry(index)).reason;
-    push_field("state", &sanitize(&reason.to_string()), if reason.is_healthy() { Slot::Text } else { Slot::Warn });
+    push_field("state", &safe(&reason.to_string()), if reason.is_healthy() { Slot::Text } else { Slot::Warn });
     lines.push(Vec::new());
     let wide = usize::from(layout::name_width(state)) + 2;
     for node in &state.view.nodes {

@@ -13,9 +13,9 @@ use crate::tui::layout::Areas;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
-use crate::tui::widgets::text::{Span, fit, sanitize, spacer, span, tone_style, truncate_at_word, width, wrap_to_rows};
+use crate::tui::widgets::text::{Span, fit, spacer, span, tone_style, truncate_at_word, width, wrap_to_rows};
 use crate::tui::widgets::{ListView, selection_marker};
-use crate::util::text::utc;
+use crate::util::text::{safe, utc};
 use crate::util::time::UnixTime;
 use crate::util::units::{clock, duration};
 
@@ -212,7 +212,7 @@ fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
     let note = if filter.is_empty() {
         note
     } else {
-        span(format!("/{}  Esc shows all", sanitize(filter)), theme.style(Slot::Info))
+        span(format!("/{}  Esc shows all", safe(filter)), theme.style(Slot::Info))
     };
     let masked = if state.view.session.values_masked { "values masked  " } else { "" };
     [span(masked, muted), note]

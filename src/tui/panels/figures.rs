@@ -13,8 +13,9 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
-use crate::tui::widgets::text::{Span, sanitize, spacer, span, spans_width};
+use crate::tui::widgets::text::{Span, spacer, span, spans_width};
 use crate::tui::widgets::{TableColumn, TableRow, TableView, TextView};
+use crate::util::text::safe;
 
 const LABEL_WIDTH: u16 = 14;
 const VALUE_WIDTH: u16 = 11;
@@ -45,7 +46,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let Some(selected) = state.selected_node().filter(|_| !areas.figures.is_empty()) else { return };
     let context = DrawContext::new(state, theme);
     let muted = theme.style(Slot::Muted);
-    let engine = sanitize(&state.view.engine.name);
+    let engine = safe(&state.view.engine.name);
     let title = if areas.boxed { engine } else { format!("{engine} on {}", selected.id) };
     let width = column_width(state);
     let columns = inset(areas.inner(areas.figures)).width;

@@ -9,7 +9,8 @@ use crate::model::{ClusterView, ForecastEvaluation, PastForecast};
 use crate::tui::command;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::text::{Span, sanitize, span, wrap_lines};
+use crate::tui::widgets::text::{Span, span, wrap_lines};
+use crate::util::text::safe;
 use crate::util::units::clock;
 
 /// The maximum width of the page.
@@ -60,7 +61,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u6
     for past in forecasts.iter().rev() {
         let mut entry = labeled(
             outcome_name(past),
-            &sanitize(&insight::describe_past_forecast(past)),
+            &safe(&insight::describe_past_forecast(past)),
             slot(past.result.as_ref()),
             theme,
             columns,
@@ -77,7 +78,7 @@ fn forecast_lines(state: &State, past: &PastForecast, theme: &Theme, columns: u1
     let forecast = &past.forecast;
     let mut lines = Vec::new();
     let mut push_field =
-        |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &sanitize(value), slot, theme, columns));
+        |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &safe(value), slot, theme, columns));
     push_field("did", &command::line(state.session.grammar(), &forecast.operation), Slot::Text);
     push_field("when", &clock(past.at), Slot::Text);
     push_field("expected", &insight::describe_forecast(&state.view, forecast), Slot::Text);

@@ -18,8 +18,9 @@ use crate::tui::seek::{Position, SPEEDS};
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::status_line::{self, EXPANDABLE, StatusItem, status_item};
-use crate::tui::widgets::text::{Span, sanitize, span, spans_width, truncate, width};
+use crate::tui::widgets::text::{Span, span, spans_width, truncate, width};
 use crate::tui::widgets::writer::LineWriter;
+use crate::util::text::safe;
 use crate::util::time::ClusterTime;
 use crate::util::units::{age, minutes, or_dash};
 
@@ -72,7 +73,7 @@ fn name(state: &State, theme: &Theme) -> StatusItem {
     if state.view.session.hosting != Hosting::Attached {
         return status_item(3, vec![span("raft-tui", bar)]);
     }
-    let name = sanitize(&state.view.name);
+    let name = safe(&state.view.name);
     let short = vec![span(truncate(&name, 12, state.glyphs()).into_owned(), bar)];
     StatusItem { priority: EXPANDABLE, long: vec![span(name, bar)], short }
 }
@@ -84,10 +85,10 @@ fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
     let muted = theme.style(Slot::Muted);
     let mut all = Vec::new();
     if !["", "main"].contains(&view.branch.as_str()) {
-        all.push(status_item(8, vec![span(sanitize(&view.branch), theme.style(Slot::InProcess))]));
+        all.push(status_item(8, vec![span(safe(&view.branch), theme.style(Slot::InProcess))]));
     }
     if view.session.hosting == Hosting::Processes {
-        let what = if view.is_polled() { sanitize(&view.engine.name) } else { String::from("processes") };
+        let what = if view.is_polled() { safe(&view.engine.name) } else { String::from("processes") };
         all.push(status_item(5, vec![span(what, muted)]));
     }
     if let Some(rules) = view.rules {
@@ -99,7 +100,7 @@ fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
         all.push(StatusItem { priority: 5, long, short: vec![name] });
     }
     if let Some(context) = &attachment.kube_context {
-        let context = sanitize(context);
+        let context = safe(context);
         // Cloud providers put the part that tells clusters apart at the end of the name.
         let last = context.rsplit(['/', '_']).next().unwrap_or_default();
         let short = vec![span(format!("in {}", truncate(last, 16, state.glyphs())), muted)];

@@ -11,7 +11,8 @@ use crate::tui::command;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::status_line::{EXPANDABLE, StatusItem, status_item};
-use crate::tui::widgets::text::{sanitize, span};
+use crate::tui::widgets::text::span;
+use crate::util::text::safe;
 use crate::util::units::{age, counted, duration, rate, seconds};
 
 /// Returns whether a cluster that the console launched is still starting. It has no leader yet, and
@@ -109,9 +110,9 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
     });
     let (nodes, reasons): (Vec<_>, Vec<_>) = halted.unzip();
     all.extend(
-        reasons.first().map(|reason| {
-            bad(EXPANDABLE, format!("{} HALTED", crate::raft::format_node_ids(&nodes)), sanitize(reason))
-        }),
+        reasons
+            .first()
+            .map(|reason| bad(EXPANDABLE, format!("{} HALTED", crate::raft::format_node_ids(&nodes)), safe(reason))),
     );
     all.extend(view.alarms.first().map(|alarm| bad(8, format!("ALARMS {}", view.alarms.len()), describe_alarm(alarm))));
     if let Some(first) = view.faults.first() {
@@ -150,7 +151,7 @@ pub(crate) fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<
     let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));
     let style = theme.style(slot_of(&worst));
     if !worst.kind.is_about_writes() || !worst.groups.is_empty() {
-        let short = vec![span(sanitize(&worst.to_string()), style)];
+        let short = vec![span(safe(&worst.to_string()), style)];
         let long = [short.clone(), vec![span(key, theme.style(Slot::Muted))]].concat();
         let without_advice = Some(status_item(EXPANDABLE, short.clone()));
         return Some(Cause { with_advice: StatusItem { priority: EXPANDABLE, long, short }, without_advice });
@@ -162,18 +163,18 @@ pub(crate) fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<
         Some(remedy) if may => format!("; try :{}", command::line(state.session.grammar(), remedy)),
         _ => key,
     };
-    let [long, short] = [reason.to_string(), reason.brief()].map(|text| vec![span(sanitize(&text) + &advice, style)]);
+    let [long, short] = [reason.to_string(), reason.brief()].map(|text| vec![span(safe(&text) + &advice, style)]);
     Some(Cause { with_advice: StatusItem { priority: EXPANDABLE, long, short }, without_advice: None })
 }
 
 /// Formats an alarm with the node that raised it.
 pub(crate) fn describe_alarm(alarm: &Alarm) -> String {
-    format!("{}: {}", alarm.node, sanitize(&alarm.text))
+    format!("{}: {}", alarm.node, safe(&alarm.text))
 }
 
 /// Formats a fault with its remaining time and its owner.
 pub(crate) fn describe_fault(state: &State, fault: &ActiveFault) -> String {
     let left = fault.remaining.map_or_else(String::new, |left| format!("  {} left", seconds(state.left(left))));
-    let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!("  by {}", sanitize(by)));
-    format!("{}{left}{by}", sanitize(&fault.text))
+    let by = fault.injected_by.as_ref().map_or_else(String::new, |by| format!("  by {}", safe(by)));
+    format!("{}{left}{by}", safe(&fault.text))
 }

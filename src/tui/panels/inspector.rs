@@ -23,7 +23,8 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::TextView;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
-use crate::tui::widgets::text::{Span, sanitize, span, truncate, wrap};
+use crate::tui::widgets::text::{Span, span, truncate, wrap};
+use crate::util::text::safe;
 use crate::util::time::ClusterDuration;
 use crate::util::units::{age, counted, duration, or_dash, percent, rate, size};
 
@@ -91,9 +92,9 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
     let mut lines = vec![vec![span(label("role"), theme.style(Slot::Muted)), span(role, style)]];
     let stale = context.state.stale_age(node);
     let cause = match &node.run_state {
-        RunState::Halted { reason } => Some((sanitize(reason), Slot::Bad)),
+        RunState::Halted { reason } => Some((safe(reason), Slot::Bad)),
         RunState::Unreachable { reason, .. } => {
-            Some((format!("{}. It may or may not be running", sanitize(reason)), Slot::Warn))
+            Some((format!("{}. It may or may not be running", safe(reason)), Slot::Warn))
         }
         RunState::Sealed => Some(("it does not vote or replicate until it is unsealed".to_owned(), Slot::Warn)),
         RunState::Paused => {
@@ -116,7 +117,7 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
     }
     if let Some(reach) = &node.connection {
         let unknown = context.glyphs.unknown;
-        let or_unknown = |text: &str| if text.is_empty() { String::from(unknown) } else { sanitize(text) };
+        let or_unknown = |text: &str| if text.is_empty() { String::from(unknown) } else { safe(text) };
         let old =
             context.state.age(node).map_or_else(|| String::from("no report yet"), |time| format!("age {}", age(time)));
         let round_trip = reach.round_trip.map_or_else(|| String::from(unknown), duration);
@@ -132,14 +133,14 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
         }
         lines.extend(labeled(
             "program",
-            &format!("{} {}", sanitize(&context.view.engine.name), or_unknown(&reach.version)),
+            &format!("{} {}", safe(&context.view.engine.name), or_unknown(&reach.version)),
             Slot::Text,
             theme,
             columns,
         ));
     }
     for alarm in context.view.alarms.iter().filter(|alarm| alarm.node == node.id) {
-        lines.extend(labeled("alarm", &sanitize(&alarm.text), Slot::Bad, theme, columns));
+        lines.extend(labeled("alarm", &safe(&alarm.text), Slot::Bad, theme, columns));
     }
     lines
 }
@@ -165,7 +166,7 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
     let time = |span: Option<Duration>| or_dash(span.map(duration));
     let vitals = &node.vitals;
     let last = node.last.map(|last| last.index);
-    let mut fields: Vec<_> = node.label.iter().map(|label| ("id", sanitize(&label.native_id))).collect();
+    let mut fields: Vec<_> = node.label.iter().map(|label| ("id", safe(&label.native_id))).collect();
     fields.extend([
         (
             "term",
@@ -180,7 +181,7 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
         fields.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)).collect();
     for source in node.missing_sources().filter(|_| node.is_running()) {
         let text = format!("{}: {}", source.name, source.missing.as_deref().unwrap_or_default());
-        lines.extend(labeled("missing", &sanitize(&text), Slot::Warn, context.theme, columns));
+        lines.extend(labeled("missing", &safe(&text), Slot::Warn, context.theme, columns));
     }
     lines
 }
@@ -206,7 +207,7 @@ fn status_lines(context: &DrawContext<'_>, node: &NodeView, own: &NativeReport, 
     }
     lines.extend(link_lines(context, node, columns));
     for note in &own.notes {
-        lines.extend(wrap(&sanitize(note), columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Warn))]));
+        lines.extend(wrap(&safe(note), columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Warn))]));
     }
     lines
 }
@@ -374,7 +375,7 @@ fn raft_fields(status: &Status) -> Vec<(&'static str, String)> {
         fields.push(("refused", format!("by {}", format_node_ids(&status.refusals))));
     }
     if let Some(reason) = &status.halted {
-        fields.push(("halted", sanitize(reason)));
+        fields.push(("halted", safe(reason)));
     }
     fields
 }

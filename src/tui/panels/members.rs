@@ -27,9 +27,10 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{request_typed, toast};
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::draw_popup;
-use crate::tui::widgets::text::{Span, sanitize, spacer, span, width};
+use crate::tui::widgets::text::{Span, spacer, span, width};
 use crate::tui::widgets::writer::LineWriter;
 use crate::tui::widgets::{TableColumn, TableRow, TableView};
+use crate::util::text::safe;
 
 /// The width of the status column.
 const STATUS_WIDTH: u16 = 11;
@@ -216,7 +217,7 @@ fn apply(state: &mut State) -> Vec<Effect> {
         }
     };
     if let Err(refused) = MemberPlan::of(&state.view, &operation) {
-        draft.error = Some(sanitize(&refused.message));
+        draft.error = Some(safe(&refused.message));
         return Vec::new();
     }
     let is_new = matches!(operation, MemberOperation::Add { .. } | MemberOperation::Replace { .. });
@@ -303,10 +304,10 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
     let (text, style) = match (&draft.error, &operation, &plan) {
         (Some(error), ..) => (error.clone(), theme.style(Slot::Error)),
         (None, Err(reason), _) => (reason.clone(), theme.style(Slot::Error)),
-        (None, _, Some(Err(refused))) => (sanitize(&refused.message), theme.style(Slot::Bad)),
+        (None, _, Some(Err(refused))) => (safe(&refused.message), theme.style(Slot::Bad)),
         (None, Ok(Some(operation)), Some(Ok(plan))) => {
             let forecast = insight::forecast(context.view, &Operation::Members(operation.clone()));
-            let course = forecast.map(|forecast| format!("; {}", sanitize(&insight::brief_forecast(&forecast))));
+            let course = forecast.map(|forecast| format!("; {}", safe(&insight::brief_forecast(&forecast))));
             let margin = insight::quorum_margin(&insight::as_running(context.view), plan.after.voters(), plan.added);
             let are_all_usable = margin.is_some_and(|margin| margin.available == plan.after.voters().len());
             let tolerance = if are_all_usable { plan.tolerance() } else { String::from("not all voters are usable") };

@@ -19,10 +19,11 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{perform, warn};
 use crate::tui::widgets::frame::draw_popup;
-use crate::tui::widgets::text::{sanitize, spacer, span, spans_width, truncate_at_word, width};
+use crate::tui::widgets::text::{spacer, span, spans_width, truncate_at_word, width};
 use crate::tui::widgets::writer::LineWriter;
 use crate::tui::widgets::{ListView, selection_marker};
 use crate::tui::{availability, layout};
+use crate::util::text::safe;
 
 /// The width of a menu, including its frame.
 const WIDTH: u16 = 96;
@@ -256,7 +257,7 @@ fn other_node(state: &State) -> Option<NodeId> {
 pub(crate) fn draw(state: &State, menu: &Menu, theme: &Theme, body: Rect, buf: &mut Buffer) {
     let place = menu.area(body);
     let note = match &menu.filter {
-        Some(filter) => [span(format!("/{}  Esc closes", sanitize(filter)), theme.style(Slot::Info))],
+        Some(filter) => [span(format!("/{}  Esc closes", safe(filter)), theme.style(Slot::Info))],
         None => [span("press a key  / searches  Esc closes", theme.style(Slot::Muted))],
     };
     let inner = draw_popup(state, theme, &menu.title, &note, place, buf);

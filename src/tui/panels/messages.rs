@@ -6,7 +6,8 @@ use crate::raft::NodeId;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::text::{Span, sanitize, span};
+use crate::tui::widgets::text::{Span, span};
+use crate::util::text::safe;
 use crate::util::units::clock;
 
 /// The widths of the time column and the description column.
@@ -52,7 +53,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let text = theme.style(Slot::Text);
     if state.view.is_polled() {
         return vec![vec![span(
-            format!("{} does not report individual messages", sanitize(&state.view.engine.name)),
+            format!("{} does not report individual messages", safe(&state.view.engine.name)),
             muted,
         )]];
     }

@@ -21,10 +21,11 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::toast;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
-use crate::tui::widgets::text::{Span, sanitize, spacer, span, spans_width, truncate, width};
+use crate::tui::widgets::text::{Span, spacer, span, spans_width, truncate, width};
 use crate::tui::widgets::writer::fill;
 use crate::tui::widgets::{TableColumn, TableRow, TableView, selection_marker};
 use crate::tui::{layout, operator_layout};
+use crate::util::text::safe;
 use crate::util::units::{age, counted, duration, percent, rate, short_count, size};
 
 /// The priority of columns that are shown even if `--columns` omits them. These are the columns for
@@ -573,7 +574,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let muted = theme.style(Slot::Muted);
     let filter = &state.panels.nodes.filter;
     let mut shown = if !filter.is_empty() {
-        format!("/{}  {count} of {}", sanitize(filter), state.view.nodes.len())
+        format!("/{}  {count} of {}", safe(filter), state.view.nodes.len())
     } else if rows < count {
         format!("{}{}{} of {count}", first + 1, context.glyphs.range, (first + rows).min(count))
     } else {
@@ -637,7 +638,7 @@ fn table_row(context: &DrawContext<'_>, node: &NodeView, columns: &[Column], rol
     let mut cells = label_cells(context, node.id, role, context.state.panels.nodes.selected == node.id);
     // A halted node shows the reason instead of its last numbers, which remain on its detail page.
     if let RunState::Halted { reason } = &node.run_state {
-        return TableRow { cells, rest: vec![spacer(1), span(sanitize(reason), context.theme.style(Slot::Bad))] };
+        return TableRow { cells, rest: vec![spacer(1), span(safe(reason), context.theme.style(Slot::Bad))] };
     }
     cells.extend(columns.iter().map(|column| match column.name {
         "timer" => timer_spans(context, node, column.width - column.indent),

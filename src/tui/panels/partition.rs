@@ -22,9 +22,10 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{request_typed, toast, two_leaders};
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::draw_popup;
-use crate::tui::widgets::text::{sanitize, spacer, span, width};
+use crate::tui::widgets::text::{spacer, span, width};
 use crate::tui::widgets::writer::LineWriter;
 use crate::tui::widgets::{TableColumn, TableRow, TableView};
+use crate::util::text::safe;
 
 /// The number of groups, which are named a to f.
 pub(crate) const GROUPS: usize = 6;
@@ -441,7 +442,7 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     } else {
         let forecast = insight::forecast(&state.view, &Operation::Partition(draft.groups()));
         let stops = forecast.as_ref().is_some_and(|forecast| forecast.writes == ExpectedWrites::Stop);
-        let expected = forecast.map(|forecast| sanitize(&insight::brief_forecast(&forecast))).unwrap_or_default();
+        let expected = forecast.map(|forecast| safe(&insight::brief_forecast(&forecast))).unwrap_or_default();
         writer.skip(2).write(&expected, theme.style(if stops { Slot::Bad } else { Slot::Text }));
     }
     let mut writer = LineWriter::new(buf, inner, y + 1, state);

@@ -12,7 +12,8 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::TextView;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
-use crate::tui::widgets::text::{padded, sanitize, span, wrap};
+use crate::tui::widgets::text::{padded, span, wrap};
+use crate::util::text::safe;
 
 const LABEL_WIDTH: u16 = 9;
 
@@ -34,7 +35,7 @@ pub(crate) fn lines(state: &State, columns: u16, rows: u16) -> Vec<ProblemLine> 
     let Some(worst) = findings.first() else { return Vec::new() };
     let paragraph = |label, text: &str, slot| -> Vec<_> {
         let labels = std::iter::once(label).chain(std::iter::repeat(""));
-        let parts = wrap(&sanitize(text), columns.saturating_sub(LABEL_WIDTH + 2));
+        let parts = wrap(&safe(text), columns.saturating_sub(LABEL_WIDTH + 2));
         labels.zip(parts).map(|(label, text)| ProblemLine { label, text, slot }).collect()
     };
     let next = match worst.remedy.as_ref().map(|remedy| (remedy, command::line(state.session.grammar(), remedy))) {

@@ -21,9 +21,9 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{request_typed, toast};
 use crate::tui::widgets::frame::clear;
-use crate::tui::widgets::text::{sanitize, tone_style, width};
+use crate::tui::widgets::text::{tone_style, width};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
-use crate::util::text::is_safe;
+use crate::util::text::{is_safe, safe};
 
 /// The maximum number of lines in each prompt history.
 const MAX_HISTORY: usize = 200;
@@ -270,7 +270,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
     }
     if let (PromptKind::Command, ("ctx" | "context", name)) = (kind, crate::model::values::split_first_word(&line)) {
         let chosen = state.session.attachment().context(name, &state.view);
-        prompt.error = chosen.as_ref().err().map(|reason| sanitize(reason));
+        prompt.error = chosen.as_ref().err().map(|reason| safe(reason));
         return chosen.map(Effect::SwitchContext).into_iter().collect();
     }
     if let Some(tab) = Tab::named(&line).filter(|_| kind == PromptKind::Command) {
@@ -286,7 +286,7 @@ fn accept(state: &mut State) -> Vec<Effect> {
     }
     match parse(state.session.grammar(), &state.view, kind, &line) {
         Err(error) => {
-            prompt.error = Some(sanitize(&error.message));
+            prompt.error = Some(safe(&error.message));
             Vec::new()
         }
         Ok(operation) => {
@@ -348,7 +348,7 @@ pub(crate) fn resubmit(state: &mut State) -> Vec<Effect> {
     match last.map(|line| parse(state.session.grammar(), &state.view, PromptKind::Submit, line)) {
         Some(Ok(operation)) => request_typed(state, operation),
         Some(Err(error)) => {
-            toast(state, Tone::Warn, sanitize(&error.message));
+            toast(state, Tone::Warn, safe(&error.message));
             Vec::new()
         }
         None => {

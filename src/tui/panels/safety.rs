@@ -5,7 +5,8 @@
 use crate::model::SafetyVerdict;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
-use crate::tui::widgets::text::{Span, sanitize, span, wrap};
+use crate::tui::widgets::text::{Span, span, wrap};
+use crate::util::text::safe;
 use crate::util::units::{checks, clock, counted, grouped};
 
 /// The maximum width of the page.
@@ -37,7 +38,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         let (verdict, evidence) = match &line.verdict {
             SafetyVerdict::Ok => (format!("ok {checks}"), None),
             SafetyVerdict::Violated { evidence, at, .. } => {
-                (String::from(" VIOLATED "), Some(format!("{}, detected at {}", sanitize(evidence), clock(*at))))
+                (String::from(" VIOLATED "), Some(format!("{}, detected at {}", safe(evidence), clock(*at))))
             }
             SafetyVerdict::Unknown { reason } => {
                 match unknown.iter_mut().find(|(known, _)| known == reason) {
@@ -62,7 +63,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         lines.extend(evidence.map(|part| vec![span(format!("  {part}"), theme.style(Slot::Bad))]));
     }
     for (reason, names) in unknown {
-        let text = format!("unknown, because {}: {}", sanitize(reason), names.join(", "));
+        let text = format!("unknown, because {}: {}", safe(reason), names.join(", "));
         lines.extend(wrap(&text, columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Unknown))]));
     }
     let seen = format!("{} of {} checked", safety.covered, counted(safety.members, "node", "nodes"));

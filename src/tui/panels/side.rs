@@ -14,8 +14,9 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::TextView;
 use crate::tui::widgets::frame::{PaneFrame, draw_frame, inset};
-use crate::tui::widgets::text::{Span, sanitize, span, wrap_lines};
+use crate::tui::widgets::text::{Span, span, wrap_lines};
 use crate::tui::widgets::writer::LineWriter;
+use crate::util::text::safe;
 use crate::util::time::ClusterDuration;
 use crate::util::units::{clock, duration, rate, size};
 
@@ -161,7 +162,7 @@ fn problem_and_session_lines(state: &State, theme: &Theme, with_description: boo
     let mut lines = problem_lines(state, theme, with_description);
     let is_allowed = state.view.session.mode.allows(Access::Chaos);
     if !state.session.capabilities().clients.is_yes() && state.view.is_polled() {
-        let engine = sanitize(&state.view.engine.name);
+        let engine = safe(&state.view.engine.name);
         lines.push(vec![span(format!("{engine} is monitored read-only"), muted)]);
     } else if lines.is_empty() && (state.session.capabilities().owns_cluster || !state.view.is_polled()) {
         lines.push(vec![span("no faults", muted)]);
@@ -182,7 +183,7 @@ fn problem_and_session_lines(state: &State, theme: &Theme, with_description: boo
     }
     if !state.view.data_dir.is_empty() {
         let word = if state.view.session.hosting == Hosting::Attached { "attached  " } else { "data  " };
-        lines.push(vec![span(word, muted), span(sanitize(&state.view.data_dir), theme.style(Slot::Text))]);
+        lines.push(vec![span(word, muted), span(safe(&state.view.data_dir), theme.style(Slot::Text))]);
     }
     lines
 }

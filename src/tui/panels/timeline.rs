@@ -25,9 +25,9 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{toast, warn};
 use crate::tui::widgets::frame::{draw_popup, inset};
-use crate::tui::widgets::text::{Span, sanitize, span, tone_style, truncate_at_word, width};
+use crate::tui::widgets::text::{Span, span, tone_style, truncate_at_word, width};
 use crate::tui::widgets::writer::LineWriter;
-use crate::util::text::utc;
+use crate::util::text::{safe, utc};
 use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::{age, clock, duration, exact_duration, or_dash, rate};
 
@@ -424,7 +424,7 @@ impl Lanes<'_> {
         for note in notes {
             let Some((first, last)) = self.range(note.from_us, note.to_us.unwrap_or(i64::MAX)) else { continue };
             let long = last - first + 1;
-            let text = sanitize(&note.text);
+            let text = safe(&note.text);
             let shown = width(&text);
             let symbol = self.glyphs.horizontal;
             let (extent, text) = match long {

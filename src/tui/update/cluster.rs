@@ -18,8 +18,8 @@ use crate::tui::event_log::{EventLine, Routine};
 use crate::tui::panels::{dialog, presentation};
 use crate::tui::requests::PendingOperation;
 use crate::tui::state::{InputMode, State};
-use crate::tui::widgets::text::sanitize;
 use crate::tui::{changes, command, layout, milestones, operator_layout, pane_needs};
+use crate::util::text::safe;
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
 /// The redraw interval for the panels of an idle cluster. The header is redrawn every second.
@@ -165,7 +165,7 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
             }
         }
         ClusterEventKind::Applied { index, command, .. } => {
-            state.entry_history.applied(*index, cluster_event.at, sanitize(command));
+            state.entry_history.applied(*index, cluster_event.at, safe(command));
         }
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
@@ -222,8 +222,8 @@ fn event_line(
         is_command: false,
         last_at: cluster_event.at,
         node: node(&cluster_event.kind),
-        text: sanitize(message),
-        milestone: milestones::describe(view, cluster_event, message, dropped).map(|text| sanitize(&text)),
+        text: safe(message),
+        milestone: milestones::describe(view, cluster_event, message, dropped).map(|text| safe(&text)),
         cause,
         tone: tone(cluster_event),
         routine: routine(cluster_event),

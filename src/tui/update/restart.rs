@@ -10,7 +10,7 @@ use crate::tui::action::BrowseAction;
 use crate::tui::effect::Effect;
 use crate::tui::elements::{Toast, Tone};
 use crate::tui::state::State;
-use crate::tui::widgets::text::sanitize;
+use crate::util::text::safe;
 
 /// How long the command is shown.
 const OFFER_TIME: Duration = Duration::from_secs(20);
@@ -102,5 +102,5 @@ fn offer_for(state: &State, node: NodeId) -> Option<Offer> {
         None => (" under systemd, on its host", "systemctl start raft-tui".to_owned()),
     };
     let key = state.keymap.key_of(BrowseAction::Copy);
-    Some(Offer { text: format!("to restart {node}{how} ({key} copies): {}", sanitize(&command)), command })
+    Some(Offer { text: format!("to restart {node}{how} ({key} copies): {}", safe(&command)), command })
 }

@@ -3,8 +3,6 @@
 use std::borrow::Cow;
 
 use ratatui::style::Style;
-use unicode_segmentation::UnicodeSegmentation;
-use unicode_width::UnicodeWidthStr;
 
 use crate::tui::elements::Tone;
 use crate::tui::glyphs::Glyphs;
@@ -23,9 +21,7 @@ pub(crate) fn span(text: impl Into<Cow<'static, str>>, style: Style) -> Span {
 
 /// Returns the display width of `text`.
 pub(crate) fn width(text: &str) -> u16 {
-    // Fast path: each ASCII character takes one column.
-    let columns = if text.is_ascii() { text.len() } else { text.width() };
-    u16::try_from(columns).unwrap_or(u16::MAX)
+    u16::try_from(text::width(text)).unwrap_or(u16::MAX)
 }
 
 /// Pads `text` with spaces to a width of `columns`.
@@ -40,24 +36,7 @@ pub(crate) fn spans_width(spans: &[Span]) -> u16 {
 
 /// Truncates `text` to `columns`, ending it with an ellipsis.
 pub(crate) fn truncate<'a>(text: &'a str, columns: u16, glyphs: &Glyphs) -> Cow<'a, str> {
-    if width(text) <= columns {
-        return Cow::Borrowed(text);
-    }
-    let available = columns.saturating_sub(width(glyphs.ellipsis));
-    let mut kept = String::new();
-    let mut used = 0;
-    for cluster in text.graphemes(true) {
-        let wide = width(cluster);
-        if used + wide > available {
-            break;
-        }
-        used += wide;
-        kept += cluster;
-    }
-    if columns > 0 {
-        kept += glyphs.ellipsis;
-    }
-    Cow::Owned(kept)
+    text::clip_with(text, columns.into(), glyphs.ellipsis)
 }
 
 /// Truncates `text` to `columns`, at a word boundary if possible.
@@ -71,36 +50,7 @@ pub(crate) fn truncate_at_word(text: &str, columns: u16, glyphs: &Glyphs) -> Str
 
 /// Wraps `text` into lines at spaces.
 pub(crate) fn wrap(text: &str, columns: u16) -> Vec<String> {
-    let columns = columns.max(8);
-    let mut lines = vec![String::new()];
-    for word in text.split(' ') {
-        let mut word = word.to_owned();
-        loop {
-            let used = lines.last().map_or(0, |line| width(line));
-            let gap = u16::from(used > 0);
-            if used + gap + width(&word) <= columns {
-                if let Some(last) = lines.last_mut() {
-                    if gap > 0 {
-                        last.push(' ');
-                    }
-                    *last += &word;
-                }
-                break;
-            }
-            if used > 0 {
-                lines.push(String::new());
-                continue;
-            }
-            // Split a word that is longer than a line.
-            let head: String = word.chars().take(usize::from(columns / 2)).collect();
-            word = word.chars().skip(usize::from(columns / 2)).collect();
-            if let Some(last) = lines.last_mut() {
-                *last = head;
-            }
-            lines.push(String::new());
-        }
-    }
-    lines
+    text::wrap(text, columns.max(8).into(), "")
 }
 
 /// Wraps `text` into at most `rows` lines. If it needs more, the last line ends with an ellipsis.
@@ -187,12 +137,4 @@ pub(crate) fn fit_spans(mut spans: Vec<Span>, mut columns: u16, glyphs: &Glyphs)
 /// Returns unstyled blank space of the given width.
 pub(crate) fn spacer(columns: u16) -> Span {
     Span::raw(" ".repeat(usize::from(columns)))
-}
-
-/// Escapes control and invisible characters for display.
-///
-/// Text without such characters is returned unchanged. It may quote values that are already
-/// escaped, and escaping those again would double their backslashes.
-pub(crate) fn sanitize(message: &str) -> String {
-    if text::is_safe(message) { message.to_owned() } else { text::sanitize_str(message) }
 }

@@ -1,7 +1,10 @@
 //! Tests of escaping and truncating untrusted text for the terminal.
 #![allow(clippy::unwrap_used, clippy::string_slice, reason = "a panic fails the test")]
 
-use crate::util::text::{Untrusted, clip, is_safe, nearest, sanitize, sanitize_str, utc, utc_micros, width};
+use crate::util::text::{
+    Untrusted, clip, clip_with, first_chars, is_safe, nearest, safe, sanitize, sanitize_str, utc, utc_micros, width,
+    wrap,
+};
 use proptest::prelude::*;
 use unicode_width::UnicodeWidthStr;
 
@@ -125,6 +128,34 @@ fn text_truncation_never_splits_escapes_or_graphemes() {
     assert_eq!(clip("字字字", 4), "字…");
     assert_eq!(clip("e\u{301}e\u{301}e\u{301}", 2), "e\u{301}…");
     assert_eq!((clip("abc", 1), clip("abc", 0), clip("", 0)), ("…".to_owned(), String::new(), String::new()));
+}
+
+#[test]
+fn clipping_can_end_with_another_ellipsis() {
+    assert_eq!([6, 5, 1, 0].map(|cells| clip_with("ab字字", cells, "~")), ["ab字字", "ab字~", "~", ""]);
+}
+
+#[test]
+fn first_chars_counts_characters_of_any_width() {
+    assert_eq!(
+        [4, 3, 2, 0].map(|count| first_chars("字\u{200b}a", count)),
+        ["字\u{200b}a", "字\u{200b}a", "字\u{200b}…", "…"]
+    );
+}
+
+#[test]
+fn wrapping_fills_lines_and_splits_only_words_longer_than_a_line() {
+    assert_eq!(wrap("", 8, ""), [""]);
+    assert_eq!(wrap("one four five  six", 8, ""), ["one four", "five ", "six"]);
+    assert_eq!(wrap("one four five six", 8, "  "), ["one four", "  five", "  six"]);
+    assert_eq!(wrap("a 0123456789abc d", 8, ""), ["a", "0123", "4567", "89abc d"]);
+    assert_eq!(wrap("字字字字字 a", 8, ""), ["字字字字", "字 a"]);
+}
+
+#[test]
+fn safe_does_not_escape_text_twice() {
+    assert_eq!(safe("a\x1b\\"), r"a\x1b\\");
+    assert_eq!(safe(r"a\x1b\\"), r"a\x1b\\");
 }
 
 #[test]

@@ -32,7 +32,7 @@ use crate::insight::report::VERSION;
 use crate::server::NodeConfig;
 use crate::server::host::{self, CrashedHost, Ended, HaltReason, Handover, Host, HostError, Monitoring};
 use crate::util::signals::{self, Signals};
-use crate::util::text::{is_safe, sanitize_str};
+use crate::util::text::{safe, sanitize_str};
 pub use file::NodeFile;
 use process::{Addresses, PreviousRun, Program, ThisRun};
 pub(in crate::cli) use service::with_variables;
@@ -298,7 +298,7 @@ fn exit_on_panic() {
 }
 
 fn print_stderr(line: &str) {
-    let line = if is_safe(line) { line.to_owned() } else { sanitize_str(line) };
+    let line = safe(line);
     // A failure to write to standard error cannot be reported.
     let _ = writeln!(io::stderr(), "{}", crate::cli::lines::LineFormat::text_for_locale().transliterate(&line));
 }
