@@ -23,6 +23,10 @@ pub(crate) fn describe_toml_error(
     {
         return (line, sanitize_str(&format!("`{key}` has typographic quotes: use straight ones, \"like this\"")));
     }
+    if let Some(reason) = describe_no_break_space(text, error) {
+        return (line, reason.to_owned());
+    }
+
     // The TOML parser's message puts the offending name and the expected names in backticks.
     // Extract them.
     let message = error.message().replace('\n', " ");
@@ -51,6 +55,16 @@ pub(crate) fn describe_toml_error(
     };
     let hint = example(&setting).or_else(|| example("")).map(|line| format!("; for example: {line}"));
     (line, sanitize_str(&(reason + &hint.unwrap_or_default())))
+}
+
+/// Explains an error at a no-break space. Text from a web page often has one, and it looks like a space.
+pub(crate) fn describe_no_break_space(text: &str, error: &toml::de::Error) -> Option<&'static str> {
+    let line_start = text.get(..error.span()?.start)?.rfind('\n').map_or(0, |at| at + 1);
+    let line = text.get(line_start..)?.lines().next()?;
+
+    // It is valid in a string or a comment.
+    let syntax = line.split(['"', '\'', '#']).next()?;
+    syntax.contains('\u{a0}').then_some("this line has a no-break space (U+00A0): replace it with an ordinary one")
 }
 
 /// Returns the user's settings directory: `raft-tui` in `$XDG_CONFIG_HOME` or `~/.config`.

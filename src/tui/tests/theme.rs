@@ -119,6 +119,8 @@ fn parse_errors_include_location_and_suggestion() {
     assert!(parse_error("[slots]\n\"ui.fg\" = { fg = \"#12345\" }").contains("2:18 \"#12345\" is not a valid color"));
     assert!(parse_error("[slots\n").starts_with("themes/x.toml:1:"));
     assert!(parse_error("[meta]\nversion = 2\n").contains("only theme version 1"));
+    assert!(parse_error("[meta]\nversion = \"1\"\n").ends_with("write version = 1"));
+    assert!(parse_error("[meta]\nname =\u{a0}\"x\"\n").contains("no-break space"));
     let file = ThemeFile::parse("x", "[slots]\n\"role.leadr\" = \"red\"\n").unwrap_or_default();
     assert_eq!(file.warnings, ["x:2:1 unknown slot \"role.leadr\", did you mean \"role.leader\""]);
 }

@@ -12,6 +12,7 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use super::{MODIFIERS, Slot};
+use crate::util::settings::describe_no_break_space;
 
 /// An error in a theme file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -267,8 +268,10 @@ impl ThemeFile {
         overrides: &BTreeMap<String, Color>,
     ) -> Result<Self, ThemeFileError> {
         let mut reader = Reader { file: source, text, palette: BTreeMap::new(), overrides };
-        let table = DeTable::parse(text)
-            .map_err(|error| reader.error(error.span().unwrap_or(0..0), error.message().to_owned()))?;
+        let table = DeTable::parse(text).map_err(|error| {
+            let message = describe_no_break_space(text, &error).unwrap_or_else(|| error.message());
+            reader.error(error.span().unwrap_or(0..0), message)
+        })?;
         let table = table.get_ref();
         let mut theme = Self { source: source.to_owned(), name: source.to_owned(), ..Self::default() };
         if let Some(palette) = table.get("palette") {
@@ -339,7 +342,9 @@ impl ThemeFile {
                 "inherits" => self.inherits = Some(reader.string(value)?.to_owned()),
                 "variant" => self.variant = Some(reader.string(value)?.to_owned()),
                 "version" if value.get_ref().as_integer().is_some_and(|number| number.as_str() == "1") => {}
-                "version" => return Err(reader.error(value.span(), "only theme version 1 is supported")),
+                "version" => {
+                    return Err(reader.error(value.span(), "only theme version 1 is supported: write version = 1"));
+                }
                 _ => {}
             }
         }
