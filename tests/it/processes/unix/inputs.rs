@@ -75,6 +75,18 @@ fn input_files_parse_equally_in_all_encodings_and_from_stdin() {
 }
 
 #[test]
+fn certificate_may_have_invalid_text_around_it_and_der_is_named() {
+    let shell = with_samples();
+    let command = line("NODE --tls-ca @ --tls-cert n1.pem --tls-key n1.key", "file.toml");
+
+    shell.write("file.toml", [b"\xef\xbb\xbf", shell.read("ca.pem").as_bytes(), b"# caf\xe9\n"].concat());
+    shell.expect(&command, 0, &[]);
+
+    shell.write("file.toml", b"\x30\x82\x01\x00\x30\x81");
+    shell.expect(&command, 78, &["DER"]);
+}
+
+#[test]
 fn token_is_appended_only_where_it_leaves_the_file_readable() {
     let shell = with_samples();
     let text = format!("# mine\n{}", shell.read("tokens"));
