@@ -9,6 +9,7 @@ use super::invalid;
 use super::report::Time;
 use super::timestamp::{self, Timestamp};
 use crate::util::clock_time::ClockTime;
+use crate::util::time::parse_go_duration;
 
 /// One end of a window.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +25,7 @@ fn parse_clock_time(text: &str) -> Option<ClockTime> {
 }
 
 fn parse_age(text: &str) -> Option<i64> {
-    let age = humantime::parse_duration(text.trim_start_matches('-').trim_end_matches(" ago")).ok()?;
+    let age = parse_go_duration(text.trim_start_matches('-').trim_end_matches(" ago"))?;
     age.as_micros().try_into().ok()
 }
 

@@ -389,11 +389,11 @@ pub mod optional_micros {
     }
 }
 
-/// Parses a duration as Go prints it, such as `1m2.5s` or `552µs`.
+/// Parses a duration as Go prints it, such as `1m2.5s` or `552µs`, or with spelled-out units.
 #[cfg(feature = "engines")]
 pub(crate) fn parse_go_duration(text: &str) -> Option<Duration> {
-    // Go prints nothing longer, and `humantime` panics on a longer sum that just overflows.
-    if text.len() > "2562047h47m16.854775807s".len() {
+    // `humantime` panics on a sum that just overflows. No real duration has so many digits.
+    if text.bytes().filter(u8::is_ascii_digit).count() > 20 {
         return None;
     }
     humantime::parse_duration(text).ok()
