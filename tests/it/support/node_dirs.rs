@@ -28,6 +28,7 @@ pub fn temp_root() -> tempfile::TempDir {
     tempfile::tempdir().expect("a temporary directory should be created")
 }
 
+#[allow(clippy::field_reassign_with_default, reason = "other crates cannot write a literal of this type")]
 pub fn options() -> FjallOptions {
     let mut options = FjallOptions::default();
     options.min_free_bytes = 0;

@@ -85,7 +85,7 @@ fn is_malformed_name(name: &GeneralName<'_>) -> bool {
         GeneralName::DNSName(text) | GeneralName::RFC822Name(text) => !text.is_ascii(),
         GeneralName::URI(uri) => {
             let Url { scheme, rest, .. } = Url::split(uri);
-            let host = scheme.and(rest.split(['/', '?', '#']).next()).unwrap_or_default();
+            let host = if scheme.is_some() { rest.split(['/', '?', '#']).next().unwrap_or_default() } else { "" };
             let is_bad_host = host.contains(' ') || host.contains("..") || host.starts_with('.') || host.ends_with('.');
             !uri.is_ascii() || uri.contains(char::is_control) || is_bad_host
         }
