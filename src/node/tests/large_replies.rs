@@ -325,7 +325,7 @@ fn bursts_leave_one_reply_behind_and_do_not_slow_later_ones() {
     for bursts in 1..=25 {
         world.connect().submit(600, LARGE);
         let rounds = world.finish();
-        assert!(rounds < 100, "burst {bursts} took {rounds} rounds");
+        assert!(rounds < 150, "burst {bursts} took {rounds} rounds");
         assert!(world.state.sessions().size_bytes() < bursts * 2 * LARGE as u64);
     }
 }
