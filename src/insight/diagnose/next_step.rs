@@ -491,10 +491,14 @@ impl Evidence<'_> {
             NodeProblem::Excluded { kind: AlarmKind::DataDirectory, .. } => self.refused_directory_step(node),
             NodeProblem::Excluded { kind: AlarmKind::Duplicate, .. } => duplicate_step(node),
             NodeProblem::Excluded { kind: AlarmKind::Address, .. } => self.procedure(Repair::MoveMember, node)?,
-            NodeProblem::Excluded { by, .. } => NextStep::new(format!(
-                "compare the certificate, the CA and the settings of {node} with those of {}, and correct what the alarm names",
-                format_node_ids(by)
-            )),
+            NodeProblem::Excluded { kind, by } => {
+                let suspects = if *kind == AlarmKind::Tls { "the certificate, the CA" } else { "the release" };
+                NextStep::new(format!(
+                    "compare {suspects} and the settings of {node} with those of {}, and correct what the alarm or \
+                     the log of {node} names",
+                    format_node_ids(by)
+                ))
+            }
             NodeProblem::Disk { .. } | NodeProblem::SlowSync { .. } => self.slow_disk_step(node),
             NodeProblem::DiskStuck { .. } => {
                 NextStep::new(format!("check the disk of {node}, and restart {node} if the disk works"))

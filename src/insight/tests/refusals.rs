@@ -134,3 +134,14 @@ fn member_that_rejects_this_console_is_not_reported_as_down() {
         assert!(next.contains(step) && !next.contains("start") && !next.contains("is running"), "{next}");
     }
 }
+
+#[test]
+fn certificates_are_suspected_only_after_a_failure_of_tls() {
+    for (kind, suspect) in [(AlarmKind::Tls, "compare the certificate"), (AlarmKind::Identity, "compare the release")] {
+        let mut view = attached(3);
+        refuse(&mut view, &kind, 3, 1);
+        change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 900);
+        let text = answer(&view, None, Topic::Node(Target::Node(NodeId(1)))).lines().join("\n");
+        assert!(text.contains(suspect), "{text}");
+    }
+}
