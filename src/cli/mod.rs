@@ -408,6 +408,7 @@ fn blame_variable(mut error: clap::Error, line: &[OsString]) -> clap::Error {
     let flag = about.split(' ').next().unwrap_or_default();
     let is_written = |word: &OsString| word.to_string_lossy().split('=').next() == Some(flag);
     if let Some(name) = flag.strip_prefix("--").and_then(|flag| variable(&Arguments::command(), flag))
+        && std::env::var_os(&name).is_some()
         && !line.iter().any(is_written)
     {
         error.insert(ContextKind::InvalidArg, ContextValue::String(name));

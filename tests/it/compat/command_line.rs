@@ -32,6 +32,13 @@ fn flags_of_etcdctl_mean_the_same_as_ours() {
 }
 
 #[test]
+fn error_about_a_flag_of_etcdctl_blames_no_variable() {
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
+    let output = run(directory.path(), &["status", "--cacert"], "");
+    assert!(String::from_utf8_lossy(&output.stderr).contains("--tls-ca"), "{output:?}");
+}
+
+#[test]
 fn exit_codes_keep_their_numbers() {
     let codes = [
         (Exit::Success, 0),
