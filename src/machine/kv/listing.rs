@@ -1,6 +1,6 @@
 //! Lists the keys of the store in pages.
 //!
-//! The first page is a plain `LIST`. A later page has a format version of its own.
+//! The first page is a plain `LIST`. A later page has a separate format version.
 
 use bytes::Bytes;
 

@@ -136,7 +136,7 @@ impl NodeFile {
         let mut config = Self::parse(path, read_settings_file(path)?)?;
         let mut values = config.values.clone();
         if values.wire_version.is_some() {
-            config.warnings.push(format!("{}: `wire-version` has no effect: remove it", path.display()));
+            config.warnings.push(format!("{}: `wire-version` has no effect: remove it on every node", path.display()));
         }
         for (key, setting) in values.paths_mut() {
             let Some(written) = setting else { continue };
