@@ -183,9 +183,12 @@ impl<'a> Evidence<'a> {
     /// the leader has no current report.
     pub(super) fn commit_source(&self) -> Option<&'a NodeView> {
         // Use a follower only if its leader may still be leading. A leader that has stopped is not.
-        // Neither is one that reports, because `self.leader()` would have returned it.
+        // Neither is one that reports, because `self.leader()` would have returned it, nor one that
+        // an injected fault has cut off from the majority.
+        let has_majority = |leader| self.view.members.is_majority(|voter| self.view.are_connected(leader, voter));
+        let is_cut_off = |leader| !self.view.links.is_empty() && !has_majority(leader);
         let leads = |leader| match self.view.node(leader) {
-            Some(leader) => may_run(leader) && !self.is_reporting(leader),
+            Some(leader) => may_run(leader) && !self.is_reporting(leader) && !is_cut_off(leader.id),
             None => !self.view.members.has_removed(leader),
         };
         let follows = |node: &&NodeView| node.leader.is_some_and(leads);

@@ -78,6 +78,10 @@ fn leader_unreachable_only_from_console_counts_as_up() {
         Some(Duration::from_mins(1));
     assert!(matches!(verdict(&view), Verdict::Ok { per_second: None, .. }), "{:?}", verdict(&view));
     assert_eq!(count_up(&view), Some(5));
+
+    // Its followers have yet to notice this cut.
+    view.links = vec![LinkState { links: Links::Of(NodeId(3)), rule: LinkRule::Cut { kind: None } }];
+    assert!(!verdict(&view).is_healthy(), "{:?}", verdict(&view));
 }
 
 #[test]
