@@ -133,7 +133,7 @@ pub fn wait_caught_up(console: &mut Program, id: u64) {
 #[test]
 #[ignore = "real time"]
 fn routine_maintenance_fails_no_client_operation() {
-    let mut nodes = Nodes::start(5, FAILOVER);
+    let mut nodes = Nodes::start(5, &[]);
     let mut console = nodes.console();
     let load = Load::start(&nodes, &["--clients", "8", "--rate", "400/s", "--keys", "20"]);
     load.wait_for_successes(1);
