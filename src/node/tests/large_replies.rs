@@ -383,8 +383,12 @@ fn retry_that_overtakes_the_release_of_earlier_replies_costs_only_a_round() {
     world.connect().submit(200, LARGE);
     let refused = world.run_until_refusal(1);
     world.clients[1].inbox.retain(|(number, _)| *number != refused);
-    world.clients[1].unsent.insert(refused);
-    world.send(1);
+
+    // The retry has its first stamp, and so releases nothing.
+    let stamp = world.clients[1].waiting[&refused].0;
+    let command = Bytes::copy_from_slice(&LARGE.to_le_bytes());
+    let retry = Submission { stamp, command, responder: Sender { client: 1, number: refused } };
+    world.windows.offer(retry, || false, Some(world.state.sessions().size_bytes()));
     assert!(world.finish() < 20);
 }
 
