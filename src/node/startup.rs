@@ -78,10 +78,13 @@ impl Starting<'_> {
     }
 
     fn cannot_open(&self, error: &StorageError) -> Ended {
-        let (StorageError::Amnesia { .. } | StorageError::Corrupt { .. } | StorageError::Database { .. }) = error
-        else {
+        let is_damaged = matches!(
+            error,
+            StorageError::Amnesia { .. } | StorageError::Corrupt { .. } | StorageError::Database { .. }
+        );
+        if !is_damaged && error.bad_sector().is_none() {
             return halted_by(error);
-        };
+        }
         let is_alone = self.options.configuration.members() == [self.options.id] && !self.remembered.has_met_peers;
         let message = self.with_way_out(error.to_string(), is_alone);
         Ended::Halted { message, reason: HaltReason::from_storage_error(error) }

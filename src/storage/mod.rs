@@ -20,6 +20,7 @@ mod commit_bound;
 pub mod contract;
 #[doc(hidden)]
 pub mod damage;
+mod failing_disk;
 #[doc(hidden)]
 pub mod faults;
 #[doc(hidden)]
@@ -61,6 +62,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bytes::Bytes;
+
+use rustix::io::Errno;
 
 use crate::machine::Frozen;
 use crate::raft::{Base, Configuration, Digest, LogPosition, Persist, Recovered, SnapshotMeta};
@@ -230,6 +233,14 @@ impl StorageError {
             }
             _ => false,
         }
+    }
+
+    /// Returns the file and the cause if a disk has failed, or a file system has found itself damaged.
+    pub(crate) fn bad_sector(&self) -> Option<(&Path, &io::Error)> {
+        /// `EUCLEAN`, which ext4 and XFS report for damaged metadata. Only Linux has it.
+        const NEEDS_CLEANING: Errno = Errno::from_raw_os_error(117);
+        let Self::Io { path, source, .. } = self else { return None };
+        [Errno::IO, Errno::BADMSG, NEEDS_CLEANING].contains(&Errno::from_io_error(source)?).then_some((path, source))
     }
 }
 

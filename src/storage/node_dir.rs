@@ -58,7 +58,11 @@ pub(crate) fn lock_for_reading(dir: &Path) -> Result<Option<Lock>, StorageError>
     let path = dir.join("lock");
     match File::open(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        opened => NodeDir::new(dir).take_lock(opened.context("opening", &path)?, path).map(Some),
+        opened => match opened.context("opening", &path) {
+            // No node can start without opening it either.
+            Err(error) if error.bad_sector().is_some() => Ok(None),
+            opened => NodeDir::new(dir).take_lock(opened?, path).map(Some),
+        },
     }
 }
 
@@ -264,9 +268,10 @@ pub(super) fn free_bytes(path: &Path) -> io::Result<Option<u64>> {
     Ok((space.f_blocks > 0).then(|| space.f_bavail.saturating_mul(space.f_frsize)))
 }
 
-/// Whether a file system can take too few more files. Some, such as btrfs, do not count them.
+/// Whether a file system can take too few more files. Some do not count them: btrfs reports none, and
+/// exFAT on macOS one.
 pub(crate) const fn lacks_inodes(space: &StatVfs) -> bool {
-    space.f_files > 0 && space.f_favail < INODES_MIN
+    space.f_files >= INODES_MIN && space.f_favail < INODES_MIN
 }
 
 /// Returns `true` if a directory is missing, empty, or contains only files from an interrupted

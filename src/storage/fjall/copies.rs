@@ -11,6 +11,7 @@ use super::database::Database;
 use super::salvage::{self, Salvaged};
 use crate::raft::{Base, Entry, Index, Term};
 use crate::storage::StorageError;
+use crate::storage::failing_disk::{FailingDisk, is_journal};
 use crate::storage::files::IoContext as _;
 use crate::storage::node_dir::NodeDir;
 use crate::storage::records::{Bounds, Owner, StoredSnapshot, Unreadable, decode_record};
@@ -41,7 +42,7 @@ pub(in crate::storage) struct DatabaseCopy {
 
 impl DatabaseCopies {
     /// Copies the database at `path`, which may be missing, to the new directory `scratch`.
-    pub(in crate::storage) fn open(path: &Path, scratch: &Path) -> Result<Self, StorageError> {
+    pub(in crate::storage) fn open(disk: &mut FailingDisk, path: &Path, scratch: &Path) -> Result<Self, StorageError> {
         let mut opened = Self { path: path.to_owned(), owners: Vec::new(), copies: Vec::new(), damage: None };
         if !path.is_dir() {
             opened.damage = Some("it is missing".to_owned());
@@ -50,21 +51,22 @@ impl DatabaseCopies {
         opened.owners.extend(fs::read(path.join("owner")).ok().and_then(|bytes| decode_record::<Owner>(&bytes).ok()));
 
         let whole = NodeDir::new(&scratch.join("whole"));
-        copy_directory(path, &whole.database)?;
+        let earlier_warnings = disk.warnings.len();
+        copy_directory(disk, path, &whole.database)?;
         for stray in salvage::stray_files(&whole.database)? {
             let removed = if stray.is_dir() { fs::remove_dir_all(&stray) } else { fs::remove_file(&stray) };
             removed.context("removing", &stray)?;
         }
         opened.damage = opened.add(&whole)?;
-        if opened.damage.is_none() {
+        if opened.damage.is_none() && disk.warnings.len() == earlier_warnings {
             return Ok(opened);
         }
-        for (number, journal) in salvage::journals(path)?.iter().enumerate() {
+        for (number, journal) in disk.list(path)?.iter().filter(|file| is_journal(file)).enumerate() {
             let alone = NodeDir::new(&scratch.join(number.to_string()));
             durable::create_dir_all(&alone.path).context("creating", &alone.path)?;
             drop(Database::create(&alone.database)?);
             for empty in salvage::journals(&alone.database)? {
-                salvage::copy_without_trailing_zeros(journal, &empty)?;
+                disk.copy(journal, &empty)?;
             }
             opened.add(&alone)?;
         }
@@ -135,25 +137,14 @@ fn unless_damaged<T>(read: Result<Option<T>, Unreadable>, path: &Path) -> Result
 }
 
 /// Copies a database, without the snapshots and the journal that were set aside with it.
-fn copy_directory(from: &Path, to: &Path) -> Result<(), StorageError> {
+fn copy_directory(disk: &mut FailingDisk, from: &Path, to: &Path) -> Result<(), StorageError> {
     durable::create_dir_all(to).context("creating", to)?;
-    for entry in fs::read_dir(from).context("listing", from)? {
-        let entry = entry.context("listing", from)?;
-        let name = entry.file_name();
-        let source = entry.path();
-        let target = to.join(&name);
-        if name == "journal.aside" || is_snapshot_file(&source) {
-            continue;
-        }
+    for source in disk.list(from)? {
+        let name = source.file_name().unwrap_or_default();
         if source.is_dir() {
-            copy_directory(&source, &target)?;
-        } else if source.extension().is_some_and(|extension| extension == "jnl") {
-            salvage::copy_without_trailing_zeros(&source, &target)?;
-        } else if source.is_file() {
-            // Unlike `fs::copy`, this makes the copy writable even if the original is not.
-            let mut source_file = fs::File::open(&source).context("opening", &source)?;
-            let mut target_file = fs::File::create(&target).context("creating", &target)?;
-            std::io::copy(&mut source_file, &mut target_file).context("copying", &source)?;
+            copy_directory(disk, &source, &to.join(name))?;
+        } else if name != "journal.aside" && !is_snapshot_file(&source) {
+            disk.copy(&source, &to.join(name))?;
         }
     }
     Ok(())

@@ -27,6 +27,8 @@ mod template;
 #[doc(hidden)]
 pub mod worker_failure;
 
+pub(super) use salvage::copy_without_trailing_zeros;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;

@@ -96,7 +96,7 @@ fn back_up(node_dir: &NodeDir, journal: &Path) -> Result<(), StorageError> {
         // The error of the copy says more than one of the removal would.
         let _ = fs::remove_file(&node_dir.journal_backup);
     }
-    copied
+    copied.map(drop)
 }
 
 fn has_copy_from_before_cut(node_dir: &NodeDir, journal: &Path) -> bool {
@@ -254,8 +254,8 @@ fn evict_from_cache(path: &Path) -> Result<(), StorageError> {
 }
 
 /// Copies a journal file without its trailing zeros. fjall preallocates journals to 64 MiB, so the
-/// zeros can be most of the file.
-pub(super) fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), StorageError> {
+/// zeros can be most of the file. Returns the length of the original.
+pub(in crate::storage) fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<u64, StorageError> {
     let mut source = File::open(from).context("opening", from)?;
     let mut options = OpenOptions::new();
     options.write(true).create(true).truncate(true).mode(durable::PRIVATE);
@@ -263,7 +263,6 @@ pub(super) fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), 
     let zeros = vec![0; 64 << 10];
     let mut block = zeros.clone();
     let mut offset = 0;
-    let mut used = 0;
     loop {
         let read = source.read(&mut block).context("reading", from)?;
         if read == 0 {
@@ -276,11 +275,10 @@ pub(super) fn copy_without_trailing_zeros(from: &Path, to: &Path) -> Result<(), 
         {
             target.seek(SeekFrom::Start(offset)).context("writing", to)?;
             target.write_all(&block[..=last]).context("writing", to)?;
-            used = offset + last as u64 + 1;
         }
         offset += read as u64;
     }
-    target.set_len(used).context("writing", to)
+    Ok(offset)
 }
 
 /// Finds the longest prefix of a journal of `length` bytes that fjall can open, and returns its

@@ -12,6 +12,7 @@ use super::history::base_of;
 use super::{NoRemains, quarantine_warning};
 use crate::raft::{Base, Digest, Entry, Index, LogPosition, SnapshotMeta, Term};
 use crate::storage::commit_bound::CommitBound;
+use crate::storage::failing_disk::FailingDisk;
 use crate::storage::fence::{self, FenceRecord};
 use crate::storage::files::{IoContext as _, OsFiles};
 use crate::storage::fjall::copies::DatabaseCopies;
@@ -33,6 +34,7 @@ pub(super) struct Found {
     broken: Vec<DatabaseCopies>,
     records: Vec<FoundRecord>,
     pub(super) bodies: Vec<FoundBody>,
+    disk: FailingDisk,
 }
 
 /// The record beside a snapshot file.
@@ -79,30 +81,41 @@ impl Found {
         let dir = NodeDir::new(dir);
         // These files are opened for writing, so open copies.
         let copy = NodeDir::new(scratch);
+        let mut disk = FailingDisk::default();
         let mut fence = None;
-        if copy_if_present(&dir.fence, &copy.fence)? {
+        if disk.copy(&dir.fence, &copy.fence)? {
             fence = fence::read(&OsFiles, &copy.fence)?;
         }
         let mut mark = None;
-        if copy_if_present(&dir.mark, &copy.mark)? {
+        if disk.copy(&dir.mark, &copy.mark)? {
             mark = Mark::open(&OsFiles, &copy.mark, Instant::now())?.map(|mark| mark.record());
         }
-        copy_if_present(&dir.commit_bound, &copy.commit_bound)?;
+        disk.copy(&dir.commit_bound, &copy.commit_bound)?;
         let commit = CommitBound::open(&OsFiles, &copy.commit_bound)?.get();
 
-        let database = DatabaseCopies::open(&dir.database, &copy.database)?;
-        let mut found =
-            Self { dir, fence, mark, commit, database, broken: Vec::new(), records: Vec::new(), bodies: Vec::new() };
+        let database = DatabaseCopies::open(&mut disk, &dir.database, &copy.database)?;
+        let mut found = Self {
+            dir,
+            fence,
+            mark,
+            commit,
+            database,
+            broken: Vec::new(),
+            records: Vec::new(),
+            bodies: Vec::new(),
+            disk,
+        };
         found.add_snapshot_files(&found.dir.snapshots.clone())?;
-        for (number, aside) in found.dir.databases_aside()?.iter().enumerate() {
-            found.broken.push(DatabaseCopies::open(aside, &scratch.join(number.to_string()))?);
+        let set_aside = found.disk.tolerate(&found.dir.path, found.dir.databases_aside())?;
+        for (number, aside) in set_aside.iter().flatten().enumerate() {
+            found.broken.push(DatabaseCopies::open(&mut found.disk, aside, &scratch.join(number.to_string()))?);
             found.add_snapshot_files(aside)?;
         }
         Ok(found)
     }
 
     fn add_snapshot_files(&mut self, directory: &Path) -> Result<(), StorageError> {
-        for path in files_in(directory)? {
+        for path in self.disk.list(directory)?.into_iter().filter(|path| path.is_file()) {
             let Some(file) = SnapshotFile::named(&path.file_name().unwrap_or_default().to_string_lossy()) else {
                 continue;
             };
@@ -110,8 +123,8 @@ impl Found {
                 // A body that was set aside may only have been unreadable for a while.
                 FileKind::Body | FileKind::BrokenBody => self.bodies.push(FoundBody { last: file.last, path }),
                 FileKind::Record => {
-                    let bytes = fs::read(&path).context("reading", &path)?;
-                    if let Ok(record) = SnapshotFileRecord::from_bytes(&bytes) {
+                    let bytes = self.disk.tolerate(&path, fs::read(&path).context("reading", &path))?;
+                    if let Ok(record) = SnapshotFileRecord::from_bytes(&bytes.unwrap_or_default()) {
                         self.records.push(FoundRecord { record, path });
                     }
                 }
@@ -122,7 +135,7 @@ impl Found {
 
     /// Describes the damage that may have cost the node entries.
     pub(super) fn damage(&self) -> Vec<String> {
-        let mut damage = Vec::new();
+        let mut damage = self.disk.warnings.clone();
         match &self.fence {
             Some(fence) => damage.extend(fence.quarantine.as_deref().map(quarantine_warning)),
             None => damage.push(format!("{} is missing or damaged", self.dir.fence.display())),
@@ -245,11 +258,11 @@ impl FoundBody {
         if self.last != meta.last {
             return Ok(None);
         }
-        let mut file = File::open(&self.path).context("opening", &self.path)?;
         let mut checksum = Checksum::default();
-        let size_bytes = match io::copy(&mut file, &mut checksum) {
-            Err(error) if error.raw_os_error() == Some(rustix::io::Errno::IO.raw_os_error()) => return Ok(None),
-            copied => copied.context("reading", &self.path)?,
+        let read = File::open(&self.path).and_then(|mut file| Ok((io::copy(&mut file, &mut checksum)?, file)));
+        let (size_bytes, mut file) = match read.context("reading", &self.path) {
+            Err(error) if error.bad_sector().is_some() => return Ok(None),
+            read => read?,
         };
         if (size_bytes, checksum.finish()) != (meta.size_bytes, meta.checksum) {
             return Ok(None);
@@ -261,29 +274,6 @@ impl FoundBody {
 
 fn claims_of(database: &DatabaseCopies) -> Vec<Claim<'_>> {
     database.owners.iter().map(|owner| Claim { owner: *owner, path: &database.path }).collect()
-}
-
-/// Copies a file, and returns whether it exists.
-fn copy_if_present(from: &Path, to: &Path) -> Result<bool, StorageError> {
-    let bytes = match fs::read(from) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
-        read => read.context("reading", from)?,
-    };
-    fs::write(to, bytes).context("writing", to)?;
-    Ok(true)
-}
-
-/// Lists the regular files in a directory, which may be missing.
-fn files_in(directory: &Path) -> Result<Vec<PathBuf>, StorageError> {
-    let mut files = Vec::new();
-    if directory.is_dir() {
-        for entry in fs::read_dir(directory).context("listing", directory)? {
-            files.push(entry.context("listing", directory)?.path());
-        }
-    }
-    files.retain(|path| path.is_file());
-    files.sort();
-    Ok(files)
 }
 
 /// Returns a hash of the names, sizes and modification times of a store's files. It changes when the

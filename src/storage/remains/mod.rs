@@ -143,7 +143,11 @@ fn unused_snapshots(found: &Found, last: LogPosition) -> Vec<String> {
     let mut reported = Vec::new();
     for file in found.bodies.iter().filter(|file| file.last.index > last.index) {
         let is_described = snapshots.iter().any(|snapshot| snapshot.meta.last == file.last);
-        let why = if is_described { "it does not match its checksum" } else { "no intact record has its checksum" };
+        let why = if is_described {
+            "it is unreadable or does not match its checksum"
+        } else {
+            "no intact record has its checksum"
+        };
         warnings.push(left_behind(file.last, &file.path, why));
         reported.push(file.last);
     }

@@ -96,6 +96,21 @@ fn snapshot_file_and_its_record_are_enough() {
     assert_keeps(read(&dir), &meta, &[]);
 }
 
+/// Reading the start of a process's memory fails as a bad sector does.
+#[test]
+#[cfg(target_os = "linux")]
+fn unreadable_files_are_damaged_files() {
+    let root = temp_root();
+    let (dir, log, meta) = with_snapshot_file(root.path());
+    for (name, entries) in [("fence", &log.entries[..]), ("commit", &log.entries), ("db/0.jnl", &[]), ("mark", &[])] {
+        let _ = fs::remove_file(dir.join(name));
+        std::os::unix::fs::symlink("/proc/self/mem", dir.join(name)).unwrap();
+        let remains = Remains::read(&dir, temp_root().path()).unwrap();
+        assert_warns(&remains, &format!("{name} cannot be read in full"));
+        assert_keeps(remains, &meta, entries);
+    }
+}
+
 #[test]
 fn snapshot_file_without_any_record_is_named_but_not_used() {
     let root = temp_root();

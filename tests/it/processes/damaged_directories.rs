@@ -177,7 +177,7 @@ fn cases(dir: &Path) -> Vec<(PathBuf, Damage)> {
 /// are a prefix of the ledger, that any loss is announced, and that the source stays as it is.
 fn recover(command: &str, dir: &Path, ledger: &Ledger) -> usize {
     let before = tree(dir);
-    let command = format!("{} --yes", command.replacen("raft-tui", "\"$0\"", 1));
+    let command = format!("{} --yes", command.replacen("raft-tui recover", "\"$0\" recover", 1));
     let output = finish(clean_command("sh").args(["-c", &command, PROGRAM]));
     assert!(tree(dir) == before, "the source has changed");
     let to = dir.with_extension("recovered");
@@ -324,6 +324,44 @@ fn last_survivor_with_a_snapshot_file() {
 #[ignore = "real time"]
 fn last_survivor_with_a_snapshot_in_the_database() {
     sweep(Form::Database, last_survivor);
+}
+
+/// Makes each file and directory fail as a bad sector does: at once, or after the first piece.
+#[test]
+#[ignore = "needs strace"]
+#[cfg(target_os = "linux")]
+fn unreadable_file_costs_no_more_than_a_deleted_one() {
+    use crate::support::require::{Need, require};
+    if !require(&[Need::Program("strace")]) {
+        return;
+    }
+    let root = temp_root();
+    let mut ledger = Ledger::new(Form::File);
+    let member = single_node(root.path(), &mut ledger);
+    let dir = member.dir.canonicalize().unwrap();
+    let reads = "read,pread64,readv,copy_file_range,sendfile,getdents64";
+    let failing = |path: &Path, calls: &str, how: &str| {
+        format!(
+            "strace -fqq --seccomp-bpf -o /dev/null -P '{}' -e trace={calls} -e inject={calls}:error={how} \
+             raft-tui recover --data-dir '{}' --as-only-member",
+            path.display(),
+            dir.display()
+        )
+    };
+    let mut cases = Vec::new();
+    for (path, _) in tree(&dir) {
+        cases.extend([(reads, "EIO"), (reads, "EIO:when=2+"), ("openat", "EBADMSG")].map(|how| (path.clone(), how)));
+    }
+    for (path, (calls, how)) in sample(4, cases) {
+        println!("{calls} of {}: {how}", path.display());
+        let writes = recover(&failing(&path, calls, how), &dir, &ledger);
+        assert!(writes >= required_writes(path.strip_prefix(&dir).unwrap(), &member, &ledger), "only {writes} writes");
+    }
+
+    // With the permission, nothing would be lost.
+    let denied = format!("{} --yes", failing(&dir.join("db/0.jnl"), "openat", "EACCES"));
+    let output = Shell::new().run(&denied);
+    assert!(output.code != 0 && output.text.contains("Permission denied"), "{output:?}");
 }
 
 #[test]
