@@ -23,6 +23,7 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+use crate::node::startup::LAST_WORDS;
 use crate::storage::fjall::worker_failure;
 use crate::util::durable;
 use crate::util::text::{safe, sanitize_str};
@@ -148,7 +149,11 @@ impl Telemetry {
             .finish(sink.clone());
         let lines =
             tracing_subscriber::fmt::layer().with_ansi(false).event_format(SingleLineFormat).with_writer(writer);
-        let listening = tracing_subscriber::registry().with(level.clone()).with(DatabaseErrors).with(lines).try_init();
+        // The process may be killed before the queue is written, or before the file is even open.
+        let urgent = tracing_subscriber::fmt::layer().with_ansi(false).event_format(SingleLineFormat);
+        let urgent = urgent.with_writer(io::stderr).with_filter(Targets::new().with_target(LAST_WORDS, Level::INFO));
+        let layers = tracing_subscriber::registry().with(level.clone()).with(DatabaseErrors).with(lines);
+        let listening = layers.with(urgent).try_init();
         listening.map_err(|_| TelemetryError::AlreadyStarted)?;
         Ok(Self { sink, guard })
     }

@@ -39,7 +39,7 @@ pub trait CommandSet: Send + Sync + 'static {
 
     /// Returns `false` if a command never makes the state larger, like a deletion.
     ///
-    /// A cluster whose disks are nearly full accepts only such commands. `command` may contain
+    /// A cluster whose disks or memory are nearly full accepts only such commands. `command` may contain
     /// arbitrary bytes.
     fn adds_data(&self, _command: &[u8]) -> bool {
         true

@@ -108,8 +108,8 @@ pub trait StateMachine: Send + 'static {
 
     /// Returns roughly how much memory the current state occupies. This must be cheap.
     ///
-    /// A node that knows it refuses commands that [add data](CommandSet::adds_data) before two copies of
-    /// the state outgrow its memory limit. By default, nothing is refused for lack of memory.
+    /// A node refuses commands that [add data](CommandSet::adds_data) before two copies of the state outgrow
+    /// its memory limit. By default, it goes by the growth of the process and the size of its snapshots.
     fn memory_bytes(&self) -> Option<u64> {
         None
     }

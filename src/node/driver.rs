@@ -25,7 +25,8 @@ pub(crate) use super::handle::{ClientRequest, Handle, PendingRequest, PendingTra
 pub use super::handle::{Ended, Observed, Stop};
 use super::meters::Metrics;
 use super::reply_windows::{Place, ReplyWindows, Submission, Verdict};
-use super::startup::{Opened, Starting};
+pub(crate) use super::resources::MeasureMemory;
+use super::startup::{Opened, Starting, warn_if_too_large};
 use super::store_notes::StoreNotes;
 use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
@@ -119,8 +120,8 @@ pub(crate) struct NodeSpec {
     pub trace: Option<NodeSink>,
     /// Returns whether a connection to or from a peer is open.
     pub is_connected: Box<dyn Fn(NodeId) -> bool + Send>,
-    /// Returns the most memory that the node may use. Called on each tick.
-    pub memory_limit: Box<dyn Fn() -> Option<u64> + Send>,
+    /// Measures the memory of the process, given the size of the state. Called on each tick.
+    pub measure_memory: MeasureMemory,
 }
 
 /// Starts a node.
@@ -134,7 +135,7 @@ pub(crate) fn start<A: Responder>(spec: NodeSpec) -> Handle<A> {
 }
 
 async fn run_node<A: Responder>(
-    spec: NodeSpec,
+    mut spec: NodeSpec,
     requests: mpsc::Receiver<PendingRequest<A>>,
     transfers: mpsc::Receiver<PendingTransfer>,
     report: watch::Sender<Option<Arc<Report>>>,
@@ -156,6 +157,7 @@ async fn run_node<A: Responder>(
         remembered: spec.remembered,
         machine: &spec.machine,
         data_dir: spec.data_dir.as_deref(),
+        memory: (spec.measure_memory)(0),
     };
     let opened = match starting.wait_for_store(&mut disk_replies, &mut stop_request).await {
         Ok(opened) => opened,
@@ -212,7 +214,7 @@ async fn run_node<A: Responder>(
         slow_write_reported_at: None,
         snapshot_damaged: None,
         is_connected: spec.is_connected,
-        memory_limit: spec.memory_limit,
+        measure_memory: spec.measure_memory,
     };
     let exit = driver.run(&spec.idle_timer, &mut stop_request).await;
     driver.release_notices();
@@ -283,13 +285,13 @@ struct Driver<A> {
     /// The last snapshot whose file was found damaged, and the time of the discovery.
     snapshot_damaged: Option<(LogPosition, Instant)>,
     is_connected: Box<dyn Fn(NodeId) -> bool + Send>,
-    memory_limit: Box<dyn Fn() -> Option<u64> + Send>,
+    measure_memory: MeasureMemory,
 }
 
 impl<A: Responder> Driver<A> {
     async fn run(&mut self, idle_timer: &Timer, stop_request: &mut oneshot::Receiver<Stop>) -> ExitReason {
         let mut inputs = Vec::new();
-        self.node.set_memory_limit((self.memory_limit)());
+        self.node.measure_memory(&mut self.measure_memory);
         // Run the node once without inputs, so that it reports what was found on disk.
         if let Err(exit) = self.turn(self.clock.now(), &mut inputs) {
             return exit;
@@ -398,7 +400,7 @@ impl<A: Responder> Driver<A> {
             }
             self.release_notices();
             self.node.abandon_transfer_if_disconnected(&self.is_connected);
-            self.node.set_memory_limit((self.memory_limit)());
+            self.node.measure_memory(&mut self.measure_memory);
             inputs.push(NodeInput::Tick);
         }
         self.turn(now, inputs)?;
@@ -552,7 +554,10 @@ impl<A: Responder> Driver<A> {
             NodeOutput::TakeSnapshot { request, digest, frozen } => {
                 self.background.take_snapshot(request, digest, frozen);
             }
-            NodeOutput::Restore(meta) => self.background.restore(meta),
+            NodeOutput::Restore(meta) => {
+                warn_if_too_large(&meta, self.node.measure_memory(&mut self.measure_memory));
+                self.background.restore(meta);
+            }
             NodeOutput::ReadChunk(request) => self.background.read_chunk(request),
             NodeOutput::Frozen(ticket, state) => self.responders.send_backup(ticket, *state),
             NodeOutput::Answer(ticket, outcome) => {

@@ -7,7 +7,7 @@
 //! - The number of commands that await their reply. It starts small, and doubles with each round of
 //!   replies for as long as it is what holds the session back.
 //! - The bytes of the replies that are kept or expected, judging by recent ones. A session gets a part of
-//!   the room that is left.
+//!   the room that other busy sessions leave. What idle ones hold is evicted first, and does not count.
 //!
 //! Commands beyond the window wait here, in order. If only kept replies are in their way, the first one is
 //! answered with `Busy`, and its retry says which replies have arrived. Retries of applied commands and
@@ -121,6 +121,11 @@ impl<A> Window<A> {
         self.held.is_empty() && self.pending < self.size && self.has_room_in(SHARE_BYTES_MIN)
     }
 
+    /// Whether the session has more than the one reply that a client leaves behind when it exits.
+    fn is_busy(&self) -> bool {
+        self.pending > 0 || !self.held.is_empty() || self.kept.len() > 1
+    }
+
     fn always_passes(&self, number: u64) -> bool {
         number <= self.unanswered || self.kept.get(number).is_some()
     }
@@ -168,6 +173,8 @@ pub(super) struct ReplyWindows<A> {
     /// The sum over all windows.
     expected_bytes: u64,
     held_bytes: u64,
+    /// The part of the table that belonged to no busy session at the last sweep.
+    idle_bytes: u64,
     /// The time of the last call to [`Self::resume`].
     now: ClusterTime,
     swept_at: ClusterTime,
@@ -181,6 +188,7 @@ impl<A> ReplyWindows<A> {
             answered: Vec::new(),
             expected_bytes: 0,
             held_bytes: 0,
+            idle_bytes: 0,
             now,
             swept_at: now,
             verdicts: Vec::new(),
@@ -242,7 +250,7 @@ impl<A> ReplyWindows<A> {
     pub(super) fn resume(&mut self, now: ClusterTime, table_bytes: Option<u64>) {
         self.now = now;
         if now >= self.swept_at + SWEEP_INTERVAL {
-            self.sweep(now);
+            self.sweep(now, table_bytes.unwrap_or(0));
         }
         while let Some(session) = self.answered.pop() {
             self.advance(session, table_bytes);
@@ -251,7 +259,8 @@ impl<A> ReplyWindows<A> {
 
     fn advance(&mut self, session: u64, table_bytes: Option<u64>) {
         let Some(window) = self.windows.get_mut(&session) else { return };
-        let used_bytes = table_bytes.unwrap_or(0) + self.expected_bytes - window.expected_bytes;
+        let used_bytes =
+            table_bytes.unwrap_or(0).saturating_sub(self.idle_bytes) + self.expected_bytes - window.expected_bytes;
         let share_bytes = (SHARED_BYTES.saturating_sub(used_bytes) / 8).max(SHARE_BYTES_MIN);
         window.is_too_small = false;
         loop {
@@ -279,9 +288,13 @@ impl<A> ReplyWindows<A> {
     }
 
     /// Refuses the commands that have waited too long, and forgets idle sessions.
-    fn sweep(&mut self, now: ClusterTime) {
+    fn sweep(&mut self, now: ClusterTime, table_bytes: u64) {
         self.swept_at = now;
+        self.idle_bytes = table_bytes;
         for (session, window) in &mut self.windows {
+            if window.is_busy() {
+                self.idle_bytes = self.idle_bytes.saturating_sub(window.kept_bytes);
+            }
             let is_late = |(_, held): &(u64, &Held<A>)| now >= held.since + HELD_TIME_MAX;
             let late: Vec<u64> = window.held.iter().filter(is_late).map(|(number, _)| number).collect();
             for number in late {

@@ -1,10 +1,15 @@
 //! Connects a node's disk space, memory and state machine to the core's limits, and words the alarms about them.
 
 use super::{ClientOutcome, FailureReason, Node};
+use crate::machine;
 use crate::machine::sessions::{SessionRequest, Stamp};
-use crate::raft::{Conditions, MemoryStatus, NodeId, PeerResources, Room, SpaceStatus, TICK_US};
+use crate::raft::{
+    Conditions, Lack, MemoryStatus, MemoryUse, NodeId, PeerResources, Room, Shortage, SpaceStatus, TICK_US,
+};
 use crate::transport::alarm::{AlarmKind, Problem};
 use crate::util::units::{seconds, size};
+
+pub(crate) type MeasureMemory = Box<dyn FnMut(u64) -> Option<MemoryUse> + Send>;
 
 /// The sizes by which an operator plans a node's disk and memory.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,9 +28,11 @@ impl Node {
         self.raft.set_free_bytes(free_bytes);
     }
 
-    /// Records the most memory that the process may use. It takes effect with [`Self::set_free_bytes`].
-    pub(crate) fn set_memory_limit(&mut self, bytes: Option<u64>) {
-        self.raft.set_memory_limit(bytes);
+    /// Measures the memory of the process. That takes effect with [`Self::set_free_bytes`].
+    pub(crate) fn measure_memory(&mut self, mut measure: impl FnMut(u64) -> Option<MemoryUse>) -> Option<MemoryUse> {
+        let memory = measure(self.raft.state_bytes());
+        self.raft.set_memory_use(memory);
+        memory
     }
 
     /// Returns what this node's peers should pass to [`Self::set_conditions`].
@@ -74,7 +81,18 @@ impl Node {
             // The client tries again, and the next leader may have room.
             return Some(ClientOutcome::Busy { uncommitted_bytes: 0 });
         }
-        Some(ClientOutcome::NotApplied { reason: FailureReason::no_space(&shortage) })
+        Some(ClientOutcome::NotApplied { reason: self.no_space(&shortage) })
+    }
+
+    fn no_space(&self, shortage: &Shortage) -> FailureReason {
+        let reason = FailureReason::no_space(shortage);
+        if !matches!(shortage.lack, Lack::Memory { .. }) || machine::is_default(self.commands) {
+            return reason;
+        }
+        // Unless a program says otherwise, every command counts as adding data.
+        let FailureReason::Coded(code, text) = reason else { return reason };
+        let ways_out = "raise the memory limit, or let deletions pass with `CommandSet::adds_data`";
+        FailureReason::Coded(code, format!("{text}; {ways_out}").into())
     }
 
     pub(super) fn adds_data_in_session(&self, request: &SessionRequest) -> bool {
@@ -94,7 +112,7 @@ impl Node {
     pub(crate) fn alarms(&self) -> Vec<Problem> {
         let mut alarms = Vec::new();
         if let Some(shortage) = self.raft.shortage() {
-            alarms.push(Problem::local(AlarmKind::NoSpace, FailureReason::no_space(&shortage).to_string()));
+            alarms.push(Problem::local(AlarmKind::NoSpace, self.no_space(&shortage).to_string()));
         }
         if let Some(space) = self.raft.space_status()
             && let Some(text) = describe_space(space, self.raft.state_bytes())

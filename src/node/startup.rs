@@ -9,9 +9,13 @@ use tokio::sync::{mpsc, oneshot};
 use super::driver::{Ended, HaltReason, MachineFactory, Stop};
 use super::writer::DiskReply;
 use crate::machine::ReplicatedState;
-use crate::raft::{Options, Recovered, Remembered, SnapshotMeta};
+use crate::raft::{MemoryUse, Options, Recovered, Remembered, SnapshotMeta};
 use crate::storage::{Loaded, Snapshots, StorageError};
 use crate::util::text::absolute_shell_path;
+use crate::util::units::size;
+
+/// The target of log lines that must be written at once.
+pub(crate) const LAST_WORDS: &str = "raft_tui::node::memory";
 
 /// The contents of an opened store, with the state restored from its newest snapshot.
 pub(super) struct Opened {
@@ -29,6 +33,7 @@ pub(super) struct Starting<'a> {
     pub(super) remembered: Remembered,
     pub(super) machine: &'a MachineFactory,
     pub(super) data_dir: Option<&'a Path>,
+    pub(super) memory: Option<MemoryUse>,
 }
 
 impl Starting<'_> {
@@ -63,9 +68,11 @@ impl Starting<'_> {
         }
         let state = match &recovered.snapshot {
             None => ReplicatedState::new(factory()),
-            Some(meta) => rebuild(Arc::clone(&snapshots), meta.clone(), Arc::clone(factory))
-                .await
-                .map_err(|error| halted_by(&error))?,
+            Some(meta) => {
+                warn_if_too_large(meta, self.memory);
+                let rebuilt = rebuild(Arc::clone(&snapshots), meta.clone(), Arc::clone(factory)).await;
+                rebuilt.map_err(|error| halted_by(&error))?
+            }
         };
         Ok(Opened {
             recovered,
@@ -111,6 +118,24 @@ fn halted_by(error: &StorageError) -> Ended {
     Ended::Halted {
         message: super::halt_reason::open_failure_message(error),
         reason: HaltReason::from_storage_error(error),
+    }
+}
+
+/// A process that runs out of memory is killed without a word, so this is its only chance to say why.
+/// It is no error, because a state machine may need less memory than its snapshot has bytes.
+pub(super) fn warn_if_too_large(meta: &SnapshotMeta, memory: Option<MemoryUse>) {
+    let Some(memory) = memory else { return };
+    let text = format!(
+        "loading a snapshot of {}, with {} of memory left of {}: if this node runs out of memory now, start it with a higher limit",
+        size(meta.size_bytes),
+        size(memory.free_bytes),
+        size(memory.limit_bytes)
+    );
+    if meta.size_bytes > memory.free_bytes / 2 {
+        tracing::warn!(target: LAST_WORDS, "{text}");
+    } else if meta.size_bytes > memory.free_bytes / 32 {
+        // Very small keys take many times their size.
+        tracing::info!(target: LAST_WORDS, "{text}");
     }
 }
 

@@ -9,7 +9,7 @@
 //! so are the buffers that it must cover.
 //!
 //! Memory never lowers the room below [`Room::Reserve`], so followers keep their logs going. If the limit
-//! or the memory of the state machine is unknown, nothing here has any effect.
+//! is unknown, nothing here has any effect.
 
 use super::Raft;
 use super::space::Room;
@@ -17,11 +17,27 @@ use super::space::Room;
 /// The reserve is half of the limit, up to this size.
 const RESERVE_BYTES_MAX: u64 = 256 << 20;
 
+/// A state is taken to occupy at most this many times the size of its snapshot. Any further memory
+/// belongs to the program around it.
+const OVERHEAD_MAX: u64 = 4;
+
+/// The measured memory of a node's process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_field_names, reason = "the names carry the unit")]
+pub(crate) struct MemoryUse {
+    pub(crate) limit_bytes: u64,
+    pub(crate) free_bytes: u64,
+    /// How much more the process uses than before the node loaded its state.
+    pub(crate) grown_bytes: u64,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Memory {
-    limit_bytes: Option<u64>,
-    /// The memory that the state occupies.
+    measured: Option<MemoryUse>,
+    /// The memory that the state occupies, if the state machine knows it.
     state_bytes: Option<u64>,
+    /// The largest that the state is known to have been, as a snapshot.
+    peak_bytes: u64,
     pub(super) room: Room,
 }
 
@@ -43,9 +59,8 @@ pub(crate) fn capacity_bytes(limit_bytes: u64) -> u64 {
 }
 
 impl Raft {
-    /// Records the most memory that the process may use.
-    pub(crate) const fn set_memory_limit(&mut self, bytes: Option<u64>) {
-        self.memory.limit_bytes = bytes;
+    pub(crate) const fn set_memory_use(&mut self, measured: Option<MemoryUse>) {
+        self.memory.measured = measured;
     }
 
     /// Records the memory that the state occupies, if the state machine knows it.
@@ -53,7 +68,34 @@ impl Raft {
         self.memory.state_bytes = bytes;
     }
 
+    /// Estimates the memory of a state machine that does not know it. Returns `None` while a second copy
+    /// would fit, so that a wrong estimate refuses nothing in a process that is not in danger.
+    fn estimated_state_bytes(&self) -> Option<u64> {
+        let MemoryUse { limit_bytes, free_bytes, grown_bytes } = self.memory.measured?;
+        let known = self.known_state_bytes();
+
+        // Such a state is on a disk.
+        if known / 2 > grown_bytes {
+            return None;
+        }
+
+        // A process keeps the memory of deleted data, and reuses it later.
+        let peak = self.memory.peak_bytes.max(known);
+        let in_use = (u128::from(grown_bytes) * u128::from(known + 1) / u128::from(peak + 1)) as u64;
+
+        // The commands since the last snapshot may only have overwritten something.
+        let plausible = known.saturating_mul(OVERHEAD_MAX).saturating_add(self.state_bytes() - known);
+        let estimate = in_use.min(plausible);
+        (estimate + limit_bytes / 10 > free_bytes).then_some(estimate)
+    }
+
+    /// Whether only the process's growth shows how much memory the state occupies.
+    pub(super) const fn is_memory_estimated(&self) -> bool {
+        self.memory.measured.is_some() && self.memory.state_bytes.is_none()
+    }
+
     pub(super) fn update_memory_room(&mut self) {
+        self.memory.peak_bytes = self.memory.peak_bytes.max(self.known_state_bytes());
         self.memory.room = match self.memory_status() {
             Some(status) if status.headroom_bytes < 0 => Room::Reserve,
             Some(status) if status.headroom_bytes.unsigned_abs() < status.state_bytes / 16 => Room::Little,
@@ -64,8 +106,8 @@ impl Raft {
     /// After a shortage the state must shrink a little more, so that the room does not alternate with
     /// every command.
     pub(crate) fn memory_status(&self) -> Option<MemoryStatus> {
-        let limit_bytes = self.memory.limit_bytes?;
-        let state_bytes = self.memory.state_bytes?;
+        let limit_bytes = self.memory.measured?.limit_bytes;
+        let state_bytes = self.memory.state_bytes.or_else(|| self.estimated_state_bytes())?;
         let is_full = self.memory.room < Room::Little;
         let capacity = capacity_bytes(limit_bytes);
         let margin = if is_full { capacity / 128 } else { 0 };
@@ -78,10 +120,7 @@ impl Raft {
 
     /// Returns `bytes`, or `1 / parts` of the memory if that is less.
     fn within_memory(&self, bytes: u64, parts: u64) -> u64 {
-        match (self.memory.limit_bytes, self.memory.state_bytes) {
-            (Some(limit), Some(_)) => bytes.min(limit / parts),
-            _ => bytes,
-        }
+        self.memory.measured.map_or(bytes, |measured| bytes.min(measured.limit_bytes / parts))
     }
 
     /// Returns the size of the applied entries after which a snapshot is due. A restart reads back up to

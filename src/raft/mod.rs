@@ -163,9 +163,9 @@ pub use interface::{
     Base, COMMAND_BYTES_MAX, ChangeMembers, ChunkRequest, Effects, Input, Options, Outcome, OutgoingMessage, Persist,
     PersistSnapshot, Proposal, Recovered, SnapshotPiece, SnapshotRequest,
 };
-pub(crate) use memory::MemoryStatus;
 #[cfg(test)]
 pub(crate) use memory::capacity_bytes as memory_capacity_bytes;
+pub(crate) use memory::{MemoryStatus, MemoryUse};
 pub use message::{Envelope, Message, MessageKind, SnapshotMeta};
 pub use read::READS_WAITING_MAX;
 #[doc(hidden)]

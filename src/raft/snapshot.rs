@@ -168,7 +168,12 @@ impl Raft {
     /// Returns the size of the applied entries at which a snapshot is due.
     fn log_bytes_due(&self) -> u64 {
         let bytes = self.snapshot_log_bytes();
-        if self.log.bytes() < bytes { bytes.saturating_mul(EVICTED_LOG_FACTOR) } else { bytes }
+        // An estimate of the memory relies on recent snapshots.
+        if self.log.bytes() < bytes && !self.is_memory_estimated() {
+            bytes.saturating_mul(EVICTED_LOG_FACTOR)
+        } else {
+            bytes
+        }
     }
 
     pub(super) fn take_snapshot_if_due(&mut self) {
@@ -181,10 +186,10 @@ impl Raft {
             entries >= self.options.snapshot_entries || (entries > 0 && applied_bytes >= self.log_bytes_due());
         // Snapshot a large state machine again only after the log has grown in proportion to the
         // snapshot size (thesis §5.1.2).
-        let is_worthwhile =
-            last_bytes <= self.limits.large_snapshot_bytes || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
+        let is_large = last_bytes > self.limits.large_snapshot_bytes;
+        let is_worthwhile = !is_large || applied_bytes >= last_bytes / SNAPSHOT_BYTES_PER_LOG_BYTE;
         let is_requested = self.machine.requested_up_to.is_some() && entries > 0;
-        let frees_space = entries > 0 && self.would_snapshot_help();
+        let frees_space = entries > 0 && (self.would_snapshot_help() || (is_large && self.has_state_shrunk()));
         let due = is_urgent || is_requested || frees_space || (exceeds_threshold && is_worthwhile);
         // A new snapshot forces any follower that is receiving the current one to start over, so
         // postpone it. The log must not grow forever, though. Stop postponing once it is over a

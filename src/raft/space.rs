@@ -152,6 +152,17 @@ impl Raft {
         self.space.state_bytes.unwrap_or_else(|| self.stored_bytes())
     }
 
+    /// Like [`Self::state_bytes`], but assumes nothing about the commands since the last snapshot.
+    pub(super) fn known_state_bytes(&self) -> u64 {
+        self.space.state_bytes.unwrap_or_else(|| self.snapshot_bytes())
+    }
+
+    /// Whether the state has shrunk to less than half of its snapshot, which a restart would have to load.
+    pub(super) fn has_state_shrunk(&self) -> bool {
+        // The peak keeps a state machine that underrates its size from taking one snapshot after another.
+        self.space.state_bytes.is_some_and(|bytes| bytes < self.snapshot_bytes().min(self.space.peak_bytes) / 2)
+    }
+
     /// Returns the most that the entries which wait to be committed or applied can add to the state.
     pub(super) fn waiting_bytes(&self) -> u64 {
         let uncommitted = if let RoleState::Leader(leader) = &self.role { leader.uncommitted_bytes } else { 0 };
@@ -241,7 +252,7 @@ impl Raft {
         let gain = match self.space.state_bytes {
             Some(state) => self.stored_bytes().saturating_sub(state),
             // Only a snapshot can show how much was deleted.
-            None if self.space.room < Room::Little => return true,
+            None if self.room() < Room::Little => return true,
             None => self.machine.bytes_since_snapshot,
         };
         let needed = self.needed_bytes();

@@ -294,7 +294,7 @@ impl InProcessCluster {
             // The in-process network has no connections that could close.
             is_connected: Box::new(|_| true),
             // The nodes share their memory with each other and the console.
-            memory_limit: Box::new(|| None),
+            measure_memory: Box::new(|_| None),
         });
         task.starts += 1;
         task.is_stopping = false;

@@ -13,15 +13,17 @@ use crate::node::store_notes::StoreNotes;
 use crate::node::writer::Job;
 use crate::node::{Applier, ClientOutcome, Node, NodeInput, NodeOutput, read_chunk};
 use crate::raft::{
-    Conditions, Configuration, FixedLimits, NodeId, Options, Raft, Remembered, Role, SnapshotMeta, SnapshotRequest,
-    TICK_US, Ticket,
+    Conditions, Configuration, FixedLimits, MemoryUse, NodeId, Options, Raft, Remembered, Role, SnapshotMeta,
+    SnapshotRequest, TICK_US, Ticket,
 };
 use crate::storage::memory::{MemoryDisk, MemoryStorage};
 use crate::storage::{Identity, Storage as _};
 
 pub(super) const RESERVE: u64 = 64_000;
 pub(super) const LARGE: u64 = 1 << 40;
-const LIMITS: FixedLimits = FixedLimits { reserve_bytes: RESERVE, ..FixedLimits::DEFAULT };
+pub(super) const LARGE_SNAPSHOT: u64 = 100_000;
+const LIMITS: FixedLimits =
+    FixedLimits { reserve_bytes: RESERVE, large_snapshot_bytes: LARGE_SNAPSHOT, ..FixedLimits::DEFAULT };
 
 pub(super) type Machine = fn() -> Box<dyn StateMachine>;
 
@@ -70,6 +72,8 @@ pub(super) struct Host {
     pub(super) node: Node,
     pub(super) capacity: u64,
     pub(super) memory: Option<u64>,
+    /// What the process is measured to use.
+    pub(super) used_memory: u64,
     pub(super) is_machine_stopped: bool,
     pub(super) is_connected: bool,
     pub(super) storage: MemoryStorage,
@@ -95,6 +99,7 @@ impl Host {
             node,
             capacity,
             memory: None,
+            used_memory: 0,
             is_machine_stopped: false,
             is_connected: true,
             storage,
@@ -204,7 +209,13 @@ impl Cluster {
         let mut inputs = VecDeque::from([(index, input)]);
         while let Some((index, input)) = inputs.pop_front() {
             let host = &mut self.hosts[index];
-            host.node.set_memory_limit(host.memory);
+            let grown_bytes = host.used_memory;
+            let measured = |limit_bytes: u64| MemoryUse {
+                limit_bytes,
+                free_bytes: limit_bytes.saturating_sub(grown_bytes),
+                grown_bytes,
+            };
+            host.node.measure_memory(|_| host.memory.map(measured));
             host.node.set_free_bytes(Some(host.free()));
             let mut outputs = Vec::new();
             host.node.turn_within(self.now_us, [input], &mut || !host.is_machine_stopped, &mut |it| outputs.push(it));

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::cluster::{Cluster, LARGE, Machine, store, store_without_sizes};
+use super::cluster::{Cluster, LARGE, LARGE_SNAPSHOT, Machine, store, store_without_sizes};
 use crate::machine::StateMachine as _;
 use crate::machine::kv::{self, KvCommand, KvStore};
 use crate::model::{AlarmKind, RefusalCode};
@@ -121,13 +121,69 @@ fn released_clients_recognize_the_refusal() {
     assert_eq!((received.code(), received.to_string()), (Some(RefusalCode::NoSpace), reason.to_string()));
 }
 
+/// Sets what each process uses: `program` bytes, and `overhead` bytes for each byte of the most data so far.
+fn measure(cluster: &mut Cluster, program: u64, overhead: u64, keys: u64) {
+    for host in &mut cluster.hosts {
+        host.used_memory = host.used_memory.max(program + overhead * keys * 1_000);
+    }
+}
+
 #[test]
-fn state_machine_that_does_not_know_its_memory_is_not_guarded() {
+fn state_machine_that_does_not_know_its_memory_is_stopped_while_a_copy_fits() {
+    for overhead in [1, 2, 4] {
+        let mut cluster = start([SMALL; 3], store_without_sizes);
+        let mut keys = 0;
+        while set(&mut cluster, keys).is_ok() {
+            keys += 1;
+            measure(&mut cluster, 0, overhead, keys);
+            assert!(keys < 1_000, "the memory should fill");
+        }
+        let used = cluster.hosts[0].used_memory;
+        assert!((SMALL / 3..SMALL * 6 / 10).contains(&used), "{used} bytes at {overhead}");
+        assert!(set(&mut cluster, keys).unwrap_err().starts_with("out of memory on n"));
+
+        // The process keeps its memory, and only a snapshot shows what was deleted.
+        for key in 0..keys * 2 / 3 {
+            cluster.submit(&format!("DELETE k{key}")).unwrap();
+        }
+        cluster.run(300);
+        set(&mut cluster, 0).unwrap();
+    }
+}
+
+#[test]
+fn program_that_fills_the_memory_itself_stops_no_writes() {
     let mut cluster = start([SMALL; 3], store_without_sizes);
-    for key in 0..300 {
+    for round in 0..600 {
+        measure(&mut cluster, SMALL * 9 / 10, 1, 10);
+        set(&mut cluster, round % 10).unwrap();
+    }
+}
+
+#[test]
+fn state_that_is_larger_than_the_process_stops_no_writes() {
+    let mut cluster = start([SMALL; 3], store_without_sizes);
+    for key in 0..800 {
         set(&mut cluster, key).unwrap();
     }
-    assert!(cluster.hosts.iter().all(|host| host.node.alarms().is_empty()));
+    measure(&mut cluster, SMALL / 2, 0, 0);
+    for key in 800..900 {
+        set(&mut cluster, key).unwrap();
+    }
+}
+
+#[test]
+fn snapshot_follows_a_state_that_shrinks() {
+    let mut cluster = start([2_000_000; 3], store);
+    for key in 0..400 {
+        set(&mut cluster, key).unwrap();
+    }
+    assert!(cluster.hosts.iter().all(|host| host.used() > 4 * LARGE_SNAPSHOT));
+    for key in 0..399 {
+        cluster.submit(&format!("DELETE k{key}")).unwrap();
+    }
+    cluster.run(5);
+    assert!(cluster.hosts.iter().all(|host| host.used() < 2 * LARGE_SNAPSHOT));
 }
 
 /// A restart reads the whole log, however small the state is.

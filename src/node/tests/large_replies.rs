@@ -266,6 +266,22 @@ fn replies_survive_pauses_lost_connections_and_new_leaders() {
 }
 
 #[test]
+fn clients_that_have_exited_narrow_no_window() {
+    let rounds = [0, 135].map(|exited| {
+        let mut world = World::new();
+        for _ in 0..exited {
+            world.connect().submit(1, LARGE);
+            world.finish();
+        }
+        world.now += ClusterDuration::from_micros(100_000);
+        world.round();
+        world.connect().submit(300, LARGE);
+        world.finish()
+    });
+    assert_eq!(rounds[0], rounds[1]);
+}
+
+#[test]
 fn paused_client_holds_back_nobody_else() {
     let mut world = World::new();
     world.connect().submit(600, LARGE);

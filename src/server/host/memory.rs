@@ -7,6 +7,7 @@ use std::time::Duration;
 use rustix::process::{Resource, getrlimit};
 use tokio::time::Instant;
 
+use crate::raft::MemoryUse;
 use crate::util::sync::lock;
 use crate::util::units::size;
 
@@ -45,6 +46,26 @@ impl MemoryMeter {
         let mut latest = lock(&self.0);
         latest.take_if(|(at, _)| at.elapsed() >= MEASURE_INTERVAL);
         latest.get_or_insert_with(|| (Instant::now(), measure(Path::new("/"), ulimit()))).1
+    }
+}
+
+/// Returns the function by which a node measures its memory. A growing state is measured more often,
+/// because it can fill the memory within one interval.
+pub(super) fn for_guard() -> impl FnMut(u64) -> Option<MemoryUse> + Send {
+    let mut meter = MemoryMeter::default();
+    let mut measured_state_bytes = 0;
+    let mut first_used_bytes = None;
+    move |state_bytes| {
+        if state_bytes.abs_diff(measured_state_bytes) > meter.memory()?.lowest_limit_bytes / 256 {
+            measured_state_bytes = state_bytes;
+            meter = MemoryMeter::default();
+        }
+        let Memory { used_bytes, limit_bytes, lowest_limit_bytes } = meter.memory()?;
+        Some(MemoryUse {
+            limit_bytes: lowest_limit_bytes,
+            free_bytes: limit_bytes.saturating_sub(used_bytes),
+            grown_bytes: used_bytes.saturating_sub(*first_used_bytes.get_or_insert(used_bytes)),
+        })
     }
 }
 
@@ -90,16 +111,19 @@ fn cgroup_limit(root: &Path) -> Option<u64> {
     let mut limits = Vec::new();
     for line in groups.lines() {
         let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        // Above `memory.high`, the kernel slows a process down so much that it is as good as dead.
+        // Above `memory.high`, the kernel slows a process down so much that it is as good as dead. In
+        // version 1, only `memory.stat` shows a limit that is set outside a container.
         let (mount, files): (_, &[_]) = match controllers {
             "" => ("sys/fs/cgroup", &["memory.max", "memory.high"]),
-            "memory" => ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"]),
+            "memory" => ("sys/fs/cgroup/memory", &["memory.limit_in_bytes", "memory.stat"]),
             _ => continue,
         };
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             for file in files {
                 let text = std::fs::read_to_string(root.join(mount).join(group).join(file)).unwrap_or_default();
-                limits.extend(text.trim().parse::<u64>().ok());
+                let limit =
+                    text.lines().find_map(|line| line.strip_prefix("hierarchical_memory_limit ")).unwrap_or(&text);
+                limits.extend(limit.trim().parse::<u64>().ok());
             }
         }
     }
@@ -139,6 +163,9 @@ mod tests {
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "6000\n"),
         ];
         assert_eq!(measured(&container, None), (1_024, 6_000));
+        let stat = "cache 0\nhierarchical_memory_limit 5500\nhierarchical_memsw_limit 100\n";
+        let in_limited_task = [container[0], container[1], ("sys/fs/cgroup/memory/memory.stat", stat)];
+        assert_eq!(measured(&in_limited_task, None), (1_024, 5_500));
     }
 
     #[test]

@@ -194,7 +194,6 @@ fn driver_spec(
     let mut commands = CommandBudget::default();
     let has_met_peers = !known.list().is_empty();
     let storage = config.storage.clone();
-    let memory = memory::MemoryMeter::default();
     driver::NodeSpec {
         options,
         remembered: Remembered { committed: None, lease_ticks: lease.previous_ticks(), has_met_peers },
@@ -240,7 +239,7 @@ fn driver_spec(
         dropped: Arc::clone(&node.dropped),
         trace: config.trace.as_ref().map(|sink| sink.for_node(config.id)),
         is_connected: Box::new(move |peer| connected.is_connected(peer)),
-        memory_limit: Box::new(move || memory.memory().map(|memory| memory.lowest_limit_bytes)),
+        measure_memory: Box::new(memory::for_guard()),
     }
 }
 

@@ -73,3 +73,21 @@ async fn cluster_survives_a_limit_on_its_data() {
 async fn cluster_survives_a_limit_on_its_addresses() {
     fills_restarts_and_empties("-v 400000").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
+async fn node_says_so_before_it_loads_a_snapshot_that_cannot_fit() {
+    let nodes = Nodes::start(1, &[]);
+    let client = connect(&builder(&nodes)).await;
+    for number in 0..1_200 {
+        set(&client, number).await.expect("the write should succeed");
+    }
+    let shell = Shell::new();
+    client.admin().backup(shell.path("backup")).await.expect("the backup should be taken");
+    shell.ok("raft-tui snapshot restore backup --data-dir restored --cluster copy");
+    let output = shell.run(
+        "ulimit -c 0 -d 70000; TOKIO_WORKER_THREADS=2 raft-tui node --id 1 -d restored --cluster copy \
+         --peers 1=127.0.0.1:0 --listen 127.0.0.1:0 --control 127.0.0.1:0",
+    );
+    assert!(output.code != 0 && output.contains_all(&["loading a snapshot of 7", "higher limit"]), "{output:?}");
+}

@@ -10,6 +10,8 @@ use crate::support::command::clean_command;
 use crate::support::nodes::PROGRAM;
 use crate::support::ports::free_ports;
 use crate::support::program::Program;
+#[cfg(target_os = "linux")]
+use crate::support::wait::{TIMEOUT, retry_async};
 
 fn modified(path: &Path) -> Option<SystemTime> {
     path.metadata().and_then(|file| file.modified()).ok()
@@ -147,4 +149,37 @@ fn custom_state_machine_keeps_acknowledged_writes_under_faults() {
     assert_eq!(console.value("read nobody"), "free");
     let client = servers.command().args(["take", &taken[0]]).output().expect("the command should run");
     assert!(String::from_utf8_lossy(&client.stdout).contains("taken"), "{client:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
+#[cfg(target_os = "linux")]
+async fn custom_state_machine_is_refused_more_data_before_it_runs_out_of_memory() {
+    let dir = tempfile::tempdir().expect("the temp dir should be created");
+    let mut servers = Servers { dir, base: free_base(), children: [None, None, None] };
+    for id in 1..=3 {
+        let mut command = clean_command("sh");
+        command.args(["-c", "ulimit -d 300000; exec \"$0\" $1 --bootstrap"]).arg(example("three_processes"));
+        command.arg(id.to_string()).current_dir(servers.dir.path()).stdout(Stdio::null());
+        command.env("BASE_PORT", servers.base.to_string()).env("TOKIO_WORKER_THREADS", "2");
+        servers.children[id - 1] = Some(command.spawn().expect("the process should start"));
+    }
+    let addresses = (11..=13).map(|port| format!("127.0.0.1:{}", servers.base + port));
+    let builder = raft_tui::Client::builder(addresses).client_timeout(TIMEOUT);
+    let client = retry_async(async || builder.clone().connect().await).await;
+
+    let mut names = 0;
+    let error = loop {
+        match client.submit(format!("{names:060000}")).await {
+            Ok(_) => names += 1,
+            Err(error) => break error,
+        }
+    };
+    let text = error.to_string();
+    assert!(error.kind() == raft_tui::ErrorKind::NoSpace && names > 600, "after {names} names: {text}");
+    assert!(text.contains("raise the memory limit") && text.contains("adds_data"), "{text}");
+    assert_eq!(client.read(format!("{:060000}", names - 1)).await.expect("reads should go on"), "taken");
+    for child in servers.children.iter_mut().flatten() {
+        assert_eq!(child.try_wait().expect("the status should be available"), None);
+    }
 }

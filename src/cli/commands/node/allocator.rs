@@ -14,11 +14,14 @@ use super::process::check_runs;
 use crate::server::host::memory;
 
 const ARENAS: &str = "MALLOC_ARENA_MAX";
+/// Marks the second run. glibc removes [`ARENAS`] for a program that has file capabilities.
+const IS_SECOND_RUN: &str = "RAFT_TUI_ONE_ARENA";
 
 /// Executes the program again with a single arena, because glibc reads its settings only at the start.
 /// Returns if that is not needed or not possible.
 pub(in crate::cli) fn use_one_arena_if_limited(line: &[OsString]) {
-    if !cfg!(target_env = "gnu") || env::var_os(ARENAS).is_some() || !memory::has_own_limit() {
+    let is_decided = env::var_os(ARENAS).is_some() || env::var_os(IS_SECOND_RUN).is_some();
+    if !cfg!(target_env = "gnu") || is_decided || !memory::has_own_limit() {
         return;
     }
     let is_own_line = env::args_os().eq(line.iter().cloned());
@@ -27,6 +30,6 @@ pub(in crate::cli) fn use_one_arena_if_limited(line: &[OsString]) {
         && is_own_line
         && check_runs(&program).is_ok()
     {
-        let _ = Command::new(program).arg0(name).args(arguments).env(ARENAS, "1").exec();
+        let _ = Command::new(program).arg0(name).args(arguments).env(ARENAS, "1").env(IS_SECOND_RUN, "1").exec();
     }
 }
