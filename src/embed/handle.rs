@@ -135,6 +135,7 @@ impl ServerHandle {
     ///
     /// Fails with [`NotReady`](crate::ErrorKind::NotReady) while this node's state differs from the
     /// leader's, and while it needs a leader to build its state, as after joining or damage.
+    /// A new founder fails in that way until it has met the others.
     pub async fn read_local(&self, query: impl Into<Bytes>) -> Result<Bytes, ReadError> {
         let (_, reply) = self.node.read(ClientRequest::ReadLocal(query.into())).await.map_err(ReadError)?;
         Ok(reply)

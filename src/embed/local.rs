@@ -12,6 +12,7 @@ use crate::node::ClientOutcome;
 use crate::node::driver::{ClientRequest, Report};
 use crate::server::host::Host;
 use crate::server::host::service::HostedNode;
+use crate::transport::alarm::{AlarmKind, Problem};
 
 #[derive(Clone)]
 pub(super) struct LocalNode {
@@ -65,8 +66,13 @@ impl LocalNode {
     pub(super) async fn read(&self, request: ClientRequest) -> Result<(u64, Bytes), Failure> {
         let outcome = {
             let node = self.node.upgrade().ok_or_else(|| self.stop_reason())?;
-            if let Some(reason) = node.exclusion() {
-                return Err(Failure::new(ErrorKind::Storage, for_library(&reason)));
+            if let Some(Problem { kind, text, .. }) = node.exclusion() {
+                let kind = match kind {
+                    AlarmKind::Meeting { .. } => ErrorKind::NotReady,
+                    AlarmKind::Superseded { .. } => ErrorKind::OtherCluster,
+                    _ => ErrorKind::Storage,
+                };
+                return Err(Failure::new(kind, for_library(&text)));
             }
             node.request(request)
         };

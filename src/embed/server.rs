@@ -168,7 +168,8 @@ impl ServerBuilder {
     /// Sets whether to create a new node if the data directory is empty.
     ///
     /// Enable this for the first start only. A node that has lost its disk has also lost its votes,
-    /// so it must not rejoin under its old ID.
+    /// so it must not rejoin under its old ID. A new cluster elects no leader until all its
+    /// [`peers`](Self::peers) have started.
     pub fn bootstrap(mut self, bootstrap: bool) -> Self {
         self.config.bootstrap = bootstrap;
         self
@@ -262,9 +263,8 @@ impl ServerBuilder {
     /// start if any of them has seen it before. If this node is not listed in `peers`, it joins
     /// those peers instead.
     ///
-    /// Set this only for the first start. If a majority of `peers` lose their data while no other
-    /// member is reachable, they create a second, empty cluster. If `peers` lists only one node,
-    /// that node alone is such a majority.
+    /// Set this only for the first start. If all `peers` lose their data while no later member is
+    /// reachable, they create a second, empty cluster.
     pub fn bootstrap_once(mut self, once: bool) -> Self {
         self.config.bootstrap_once = once;
         self

@@ -24,11 +24,11 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    /// Returns the display prefix that names the reporting node. `Diverged` and `Endpoint` alarms
-    /// have no prefix, because the console raises them itself. Their `node` may be healthy.
+    /// Returns the display prefix that names the reporting node. Some alarms have none, because
+    /// the console raises them itself. Their `node` may be healthy.
     pub(crate) fn prefix(&self) -> String {
         match self.kind {
-            AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } => String::new(),
+            AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } | AlarmKind::Predecessor { .. } => String::new(),
             AlarmKind::Reported(_) | AlarmKind::Signal { .. } | AlarmKind::NoConnection => format!("{}: ", self.node),
             _ => format!("alarm on {}: ", self.node),
         }
@@ -113,6 +113,13 @@ pub enum AlarmKind {
     FullMemory,
     /// Two processes run on copies of one data directory.
     Duplicate,
+    /// A new founder waits for these other founders.
+    Meeting { absent: Vec<NodeId> },
+    /// A node does not serve, because a successor of its cluster has answered at this peer address.
+    Superseded { address: String },
+    /// Such a node answers at `address`, and the session's cluster is its successor. The node id in
+    /// this alarm has no meaning.
+    Predecessor { address: String },
 }
 
 impl AlarmKind {
@@ -126,6 +133,8 @@ impl AlarmKind {
             Self::Identity => "identity",
             Self::Address => "address",
             Self::Settings | Self::OtherCluster { .. } => "settings",
+            Self::Meeting { .. } => "meeting",
+            Self::Superseded { .. } | Self::Predecessor { .. } => "superseded",
             Self::Diverged { .. } => "diverged",
             Self::Reported(cause) | Self::Endpoint { cause, .. } | Self::Signal { cause, .. } => cause.name(),
             Self::Halted { .. } => "halted",
@@ -158,6 +167,15 @@ impl AlarmKind {
 
     /// Whether this kind of problem keeps the affected node from communicating with its peers.
     pub(crate) const fn excludes_node(&self) -> bool {
-        matches!(self, Self::DataDirectory | Self::Duplicate | Self::Tls | Self::Identity | Self::Address)
+        matches!(
+            self,
+            Self::DataDirectory
+                | Self::Duplicate
+                | Self::Tls
+                | Self::Identity
+                | Self::Address
+                | Self::Meeting { .. }
+                | Self::Superseded { .. }
+        )
     }
 }

@@ -130,7 +130,7 @@ kinds! {
     ServerCertificate: "server-certificate", Some(Configuration), Fault, Clear, "the server certificate of {} is valid again";
     /// The member list has a wrong address for a member.
     PeerAddress: "peer-address", Some(Configuration), Fault, Clear, "the address of {} is right again";
-    /// A member's peers reject it, for its data directory, certificate, identity or address.
+    /// A member's peers reject it, for its data directory, certificate, identity or address; or it waits for other founders, or has found a successor.
     Excluded: "excluded", Some(Configuration), Fault, Clear, "the peers of {} accept it again";
     /// A member runs with its replicated storage turned off.
     StorageOff: "storage-off", Some(Disk), Fault, Clear, "the storage of {} is on again";

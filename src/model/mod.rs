@@ -39,6 +39,7 @@ mod pace;
 mod pod;
 pub mod policy;
 pub mod projection;
+pub mod provenance;
 mod recent;
 pub mod refusal;
 pub mod request;

@@ -1,9 +1,7 @@
 //! Saves the identities of a node's peers in a file in its data directory, on behalf of the TCP
 //! transport. A peer counts as recorded only after that file has been synced.
 
-use std::collections::BTreeSet;
-
-use crate::raft::{Incarnation, NodeId};
+use crate::raft::Incarnation;
 use crate::storage::peer_stores::{PeerStore, PeerStores};
 use crate::transport::tcp::{KnownPeer, KnownPeerError, KnownPeers};
 
@@ -26,11 +24,11 @@ impl KnownPeers for PeerStores {
         Self::incarnations(self)
     }
 
-    fn refused_by(&self) -> BTreeSet<NodeId> {
-        Self::refused_by(self)
+    fn read_file(&self, name: &str) -> Option<String> {
+        Self::read_file(self, name)
     }
 
-    fn store_refused_by(&self, peers: &BTreeSet<NodeId>) -> Result<(), KnownPeerError> {
-        Self::store_refused_by(self, peers).map_err(|error| KnownPeerError::NotSaved(error.to_string()))
+    fn write_file(&self, name: &str, text: Option<&str>) -> Result<(), KnownPeerError> {
+        Self::write_file(self, name, text).map_err(|error| KnownPeerError::NotSaved(error.to_string()))
     }
 }

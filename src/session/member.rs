@@ -15,6 +15,7 @@ use crate::check::revisions::RevisionSample;
 use crate::model::exchange::{
     ConnectionState, ControlReply, FaultView, Member, NodeEvent, Precondition, RequestError, SubscriptionLevel,
 };
+use crate::model::provenance::Provenance;
 use crate::model::request::ControlRequest;
 use crate::model::split::Claim;
 use crate::model::{
@@ -50,6 +51,8 @@ pub struct MemberIdentity {
     pub chaos: bool,
     /// Whether the cluster was created with fault injection allowed.
     pub chaos_allowed: bool,
+    /// Unlike the other fields, this grows while the member runs.
+    pub provenance: Provenance,
     pub members: Vec<Member>,
 }
 

@@ -17,7 +17,7 @@
 //! A peer is accepted only after its store ID and incarnation (process run) are durable in this
 //! file. A peer's recorded epoch never decreases. The file is replaced atomically.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -27,17 +27,14 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::StorageError;
 use super::files::{Files, IoContext, OsFiles, read_full, write_atomic};
+use super::node_dir::remove_if_exists;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::util::sync::lock;
 use crate::util::text::absolute_shell_path;
-use crate::util::{codec, random};
+use crate::util::{codec, durable, random};
 
 /// The name of the file within a node's directory.
 pub(crate) const FILE_NAME: &str = "peers";
-
-/// The name of a file with one node ID per line. The listed peers have refused to accept this
-/// node's store.
-const REFUSED_FILE_NAME: &str = "refused-by";
 
 const MAGIC: [u8; 8] = *b"RAFTPEE1";
 /// The version of the `peers` file that this release writes, and the newest it can read. Version 1
@@ -164,21 +161,25 @@ impl PeerStores {
         record.peers.iter().map(|(node, known)| (*node, known.clone())).collect()
     }
 
-    /// Returns the peers that have refused this node because of its store, as recorded on disk.
-    pub(crate) fn refused_by(&self) -> BTreeSet<NodeId> {
+    /// Returns the text of a small file in the same directory, or `None` if it does not exist. A file
+    /// that cannot be read is empty, because its existence may be what matters.
+    pub(crate) fn read_file(&self, name: &str) -> Option<String> {
         let mut bytes = vec![0; 4 << 10];
-        let file = self.files.open(&self.path.with_file_name(REFUSED_FILE_NAME));
-        // Ignore read errors. A peer that has refused this node will do so again on the next
-        // connection.
-        let length = file.and_then(|file| read_full(file.as_ref(), 0, &mut bytes)).unwrap_or(0);
-        String::from_utf8_lossy(&bytes[..length]).lines().filter_map(|id| id.parse().ok().map(NodeId)).collect()
+        let length = match self.files.open(&self.path.with_file_name(name)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
+            opened => opened.and_then(|file| read_full(file.as_ref(), 0, &mut bytes)).unwrap_or(0),
+        };
+        Some(String::from_utf8_lossy(&bytes[..length]).into_owned())
     }
 
-    /// Durably records the peers that reject this node's store.
-    pub(crate) fn store_refused_by(&self, peers: &BTreeSet<NodeId>) -> Result<(), StorageError> {
-        let lines: Vec<_> = peers.iter().map(|peer| format!("{}\n", peer.0)).collect();
-        write_atomic(self.files.as_ref(), &self.path.with_file_name(REFUSED_FILE_NAME), lines.concat().as_bytes())
-            .map(drop)
+    /// Durably replaces such a file, or removes it if `text` is `None`.
+    pub(crate) fn write_file(&self, name: &str, text: Option<&str>) -> Result<(), StorageError> {
+        let path = self.path.with_file_name(name);
+        if let Some(text) = text {
+            return write_atomic(self.files.as_ref(), &path, text.as_bytes()).map(drop);
+        }
+        remove_if_exists(&path, |path| self.files.remove(path))?;
+        self.files.sync_dir(durable::parent(&path)).context("syncing", &path)
     }
 
     fn write(&self, record: &Record) -> Result<(), StorageError> {

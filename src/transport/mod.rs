@@ -50,8 +50,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// Whether a peer has rejected this node's data directory as wiped or outdated. If so, this
-    /// node must not be leader.
+    /// Whether this node's data directory may belong to another history. If so, it must not lead.
     pub(crate) fn is_excluded(&self) -> bool {
         self.is_excluded.load(Ordering::Relaxed)
     }

@@ -8,6 +8,7 @@ founders=m1=$scheme://10.9.0.1:2380,m2=$scheme://10.9.0.2:2380,m3=$scheme://10.9
 start() {
   local n=$1 url=$scheme://10.9.0.$1 options
   read -ra options <<<"${EXTRA:-}"
+  [ -z "${WAL_DIRECTORIES:-}" ] || options+=(--wal-dir "w$n")
   case $DEPLOYMENT in
     balancer) options+=(--advertise-client-urls "$url:2379,http://10.9.0.9:2379") ;;
     kubeadm) options+=(--listen-metrics-urls http://127.0.0.1:2381 --snapshot-count 10000) ;;

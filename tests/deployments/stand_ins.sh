@@ -77,6 +77,13 @@ apply_object() {
 kubectl() {
   count_call || return
   local kube=$TOP/kube word
+  # A pod on a dead node never ends, and neither does its claim. So each such deletion needs a time limit.
+  case $* in
+    'delete pod raft-1 --force') rm "$TOP/dead"; return ;;
+    'delete p'*' --timeout 2m') set -- "${@:1:$#-2}" ;;
+    'delete p'*) unknown kubectl "$@"; return ;;
+  esac
+  [ ! -e "$TOP/dead" ] || [ "$*" != 'delete pod -l app=raft' ] || { echo 'error: timed out waiting for pods/raft-1' >&2; return 1; }
   case $* in
     'scale statefulset raft --replicas 0') unwant 1 2 3 ;;
     'scale statefulset raft --replicas 2') unwant 3 ;;

@@ -19,7 +19,7 @@ const RENEW: &str = "renew the certificate of {node}, and check both its server 
 const FIXES: [(Cause, &str); 5] = [
     (
         Cause::Disconnected,
-        "{logs}. After a cluster ID mismatch, stop it, move its data directory aside, and start it with --initial-cluster-state existing",
+        "{logs}. After a cluster ID mismatch, stop it, move its data directory and any --wal-dir aside, and start it with --initial-cluster-state existing",
     ),
     (
         Cause::PeerCertificate,
@@ -85,7 +85,7 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
     // list without logging in, which fails if the cluster requires a password.
     let on_voters = |arguments: &str| etcdctl(options, "{voter_addresses}", arguments);
     let add = format!(
-        "move its old data directory aside, run `{}` with its name and peer URL, and start it with the settings that this prints",
+        "move its old data directory and any --wal-dir aside, run `{}` with its name and peer URL, and start it with the settings that this prints",
         on_leader("member add NAME --peer-urls PEER_URL")
     );
     [
@@ -102,10 +102,10 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         ),
         Procedure::new(
             Repair::Recover,
-            "back up {node}, which has the highest commit index of the reachable members, with \
+            "get etcdutl 3.5.10 or later (for etcd 3.4, etcdctl 3.4.27 or later), and back up {node}, which has the highest commit index of the reachable members, with \
              `raft-tui snapshot save FILE --access operator --arm recovery`. If that fails, stop {node}, copy its member/snap/db, and add --skip-hash-check below. Then stop all members \
-             and Kubernetes API servers, and move each member's data directory DIR aside. Restore every member from that \
-             one file, with its own NAME and PEER_URL. MEMBERS is the same for all, and lists NAME=PEER_URL of every member, \
+             and Kubernetes API servers, and move each member's data directory DIR and any --wal-dir aside. Restore every member from that \
+             one file, with its own NAME and PEER_URL, and add its --wal-dir if it has one. MEMBERS is the same for all, and lists NAME=PEER_URL of every member, \
              separated by commas. TOKEN is also the same for all: a word that no earlier cluster or restore has used, which \
              keeps out a member that returns with its old data: `etcdutl snapshot restore FILE --data-dir DIR --name NAME \
              --initial-advertise-peer-urls PEER_URL --initial-cluster MEMBERS --initial-cluster-token TOKEN \

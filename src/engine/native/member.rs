@@ -110,13 +110,18 @@ fn identity(welcome: &Welcome) -> MemberIdentity {
         chaos: welcome.chaos,
         chaos_allowed: cluster_id::allows_faults(welcome.cluster),
         members: welcome.members.clone(),
+        provenance: welcome.provenance.clone(),
     }
 }
 
 fn member_state(state: &NodeState) -> MemberState {
     let alarms = state.alarms.iter().enumerate().map(|(index, alarm)| {
         let (mut kind, about) = state.alarm_kind(index);
-        if let AlarmKind::Halted { reason: text } | AlarmKind::Violation { evidence: text } = &mut kind {
+        if let AlarmKind::Halted { reason: text }
+        | AlarmKind::Violation { evidence: text }
+        | AlarmKind::Superseded { address: text }
+        | AlarmKind::Predecessor { address: text } = &mut kind
+        {
             validate::sanitize_message(text);
         }
         Alarm { about, ..Alarm::of_kind(alarm.node, kind, alarm.text.clone()) }

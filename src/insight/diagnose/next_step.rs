@@ -180,6 +180,8 @@ impl Evidence<'_> {
                     self.full_database_step(self.view.node(*node)?, through)
                 }
             }
+            // The usual advice would recover the cluster from a founder that has nothing.
+            Reason::TooFewRunning { .. } if let Some(step) = self.meeting_step() => Some(step),
             Reason::TooFewRunning { problems, .. } => Some(self.restore_majority(problems)),
             _ if self.has_lost_majority(reason.problems()) => Some(self.refused_majority_step()),
             Reason::NoLeader { not_reporting } if self.is_overdue() && !not_reporting.is_empty() => {
@@ -236,7 +238,8 @@ impl Evidence<'_> {
             kinds.push(kind);
             let others = problems.iter().filter(|(id, other)| id != node && kind_of(other) == kind);
             let others = format_node_ids(others.map(|(id, _)| id));
-            if !others.is_empty() {
+            let names_all = matches!(problem, NodeProblem::Excluded { kind: AlarmKind::Meeting { .. }, .. });
+            if !others.is_empty() && !names_all {
                 let _ = write!(step.text, " (and likewise {others})");
             }
             joined = Some(match joined {
@@ -490,6 +493,8 @@ impl Evidence<'_> {
             }
             NodeProblem::Excluded { kind: AlarmKind::DataDirectory, .. } => self.refused_directory_step(node),
             NodeProblem::Excluded { kind: AlarmKind::Duplicate, .. } => duplicate_step(node),
+            NodeProblem::Excluded { kind: AlarmKind::Meeting { .. }, .. } => self.meeting_step()?,
+            NodeProblem::Excluded { kind: AlarmKind::Superseded { .. }, .. } => self.superseded_step()?,
             NodeProblem::Excluded { kind: AlarmKind::Address, .. } => self.procedure(Repair::MoveMember, node)?,
             NodeProblem::Excluded { kind, by } => {
                 let suspects = if *kind == AlarmKind::Tls { "the certificate, the CA" } else { "the release" };

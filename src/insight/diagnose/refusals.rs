@@ -59,9 +59,16 @@ impl Evidence<'_> {
             by.dedup();
             return Some(NodeProblem::Excluded { kind, by });
         }
+        let own = || self.view.alarms.iter().filter(|alarm| alarm.node == node).map(|alarm| alarm.kind.clone());
+        if let Some(kind) = own().find(|kind| matches!(kind, AlarmKind::Superseded { .. })) {
+            return Some(NodeProblem::Excluded { kind, by: Vec::new() });
+        }
         let by = self.accusers(node);
         if let Some(alarm) = by.first().and_then(|peer| self.refusal(node, *peer)) {
             return Some(NodeProblem::Excluded { kind: alarm.kind.clone(), by });
+        }
+        if let Some(kind) = own().find(|kind| matches!(kind, AlarmKind::Meeting { .. })) {
+            return Some(NodeProblem::Excluded { kind, by: Vec::new() });
         }
         let leader = self.leader().filter(|leader| leader.id != node)?.id;
         let mut of_leader = self.view.alarms.iter().filter(|alarm| (alarm.node, alarm.about) == (leader, node));

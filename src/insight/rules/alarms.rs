@@ -19,6 +19,13 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
         let (kind, step) = match alarm.kind {
             AlarmKind::DataDirectory => (Kind::PeerAlarm, Some(evidence.refused_directory_step(about))),
             AlarmKind::Duplicate => (Kind::PeerAlarm, Some(duplicate_step(about))),
+            AlarmKind::Meeting { .. } => (Kind::PeerAlarm, evidence.meeting_step()),
+            AlarmKind::Superseded { .. } => (Kind::PeerAlarm, evidence.superseded_step()),
+            AlarmKind::Predecessor { ref address } => {
+                let step = evidence.predecessor_step().unwrap_or_else(|| NextStep::new(SPLIT_STEP));
+                found.push(finding(alarm, Kind::Split, Subject::Endpoint(address.clone()), step));
+                continue;
+            }
             AlarmKind::Address => (Kind::PeerAlarm, evidence.procedure(Repair::MoveMember, about)),
             AlarmKind::Tls | AlarmKind::Identity => (Kind::PeerAlarm, None),
             AlarmKind::Certificate => (Kind::Certificate, None),

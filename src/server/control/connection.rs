@@ -30,6 +30,7 @@ use super::traffic::Traffic;
 use super::{state_parts, validate};
 use crate::model::node_view::ConnectFailure;
 use crate::model::operation::Access;
+use crate::model::provenance::Provenance;
 use crate::model::refusal::RefusalCode;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
@@ -91,6 +92,10 @@ pub(super) struct ConnectionTask {
     access: Access,
     /// The cluster that has answered first. Requests go to no other.
     cluster: Option<u128>,
+    /// What its nodes at this address have said about it.
+    provenance: Provenance,
+    /// Whether another cluster answers now.
+    is_foreign: bool,
     /// The level of detail to subscribe to.
     detail: watch::Receiver<SubscriptionLevel>,
     snapshot: watch::Sender<NodeSnapshot>,
@@ -174,6 +179,8 @@ impl ConnectionTask {
         Self {
             access: spec.access,
             cluster: None,
+            provenance: Provenance::default(),
+            is_foreign: false,
             spec,
             detail,
             snapshot,
@@ -389,12 +396,21 @@ impl ConnectionTask {
         writer.flush().await?;
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.set_max_bytes(FRAME_BYTES_MAX);
-        match self.round_trip(reader.next()).await??.ok_or_else(closed)? {
-            Admission::Welcome(mut welcome) => {
-                validate::welcome(&mut welcome)?;
-                Ok(Established { reader, writer, welcome: Arc::from(welcome) })
-            }
-            Admission::Refused(refusal) => Err(self.refused(refusal)),
+        let mut welcome = match self.round_trip(reader.next()).await??.ok_or_else(closed)? {
+            Admission::Welcome(welcome) => *welcome,
+            Admission::WelcomeWith(welcome, provenance) => Welcome { provenance, ..*welcome },
+            Admission::Refused(refusal) => return Err(self.refused(refusal)),
+        };
+        validate::welcome(&mut welcome)?;
+        Ok(Established { reader, writer, welcome: Arc::new(welcome) })
+    }
+
+    /// Compares the node's cluster with the one that has answered first.
+    fn recognize(&mut self, welcome: &Welcome) {
+        let cluster = *self.cluster.get_or_insert(welcome.cluster);
+        self.is_foreign = cluster != welcome.cluster || self.provenance.is_separate_from(&welcome.provenance);
+        if !self.is_foreign {
+            self.provenance.learn_from(&welcome.provenance);
         }
     }
 
@@ -431,7 +447,7 @@ impl ConnectionTask {
         welcome: &Welcome,
     ) -> Result<(), ConnectError> {
         let incarnation = (welcome.cluster, welcome.node, welcome.epoch);
-        self.cluster.get_or_insert(welcome.cluster);
+        self.recognize(welcome);
         self.fail_requests_to_others(incarnation);
         output.unsent.extend(self.pending.keys());
         let mut pings = Pings::new();
@@ -562,7 +578,7 @@ impl ConnectionTask {
         number: u64,
         incarnation: Incarnation,
     ) -> Result<(), ConnectError> {
-        if self.cluster != Some(incarnation.0)
+        if self.is_foreign
             && let Some(pending) = self.pending.remove(&number)
         {
             let message = "another cluster answers at its address".into();
@@ -624,6 +640,12 @@ impl ConnectionTask {
                 if let Some(pending) = self.pending.remove(&id) {
                     let _ = pending.outgoing.reply_tx.send(Ok(reply));
                 }
+            }
+            FromNode::Provenance(provenance) => {
+                let Some(earlier) = self.snapshot.borrow().welcome.clone() else { return Ok(false) };
+                let welcome = Arc::new(Welcome { provenance, ..(*earlier).clone() });
+                self.recognize(&welcome);
+                self.snapshot.send_modify(|snapshot| snapshot.welcome = Some(welcome));
             }
             FromNode::Alive { .. } | FromNode::Unused => {}
         }

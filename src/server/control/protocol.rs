@@ -35,6 +35,7 @@ pub use crate::model::exchange::{BackupPart, ControlReply, Fault, FaultView, Mem
 use crate::model::native_report::{Delays, NativeReport, NodeEnvironment, RunState};
 use crate::model::operation::Access;
 pub use crate::model::operation::ReadLevel;
+use crate::model::provenance::Provenance;
 pub use crate::model::request::ControlRequest;
 use crate::model::sent::SentMessage;
 use crate::raft::status::Status;
@@ -49,6 +50,9 @@ pub const VERSIONS: (u16, u16) = (9, 10);
 
 /// The protocol version that added [`Rejection::OtherUser`].
 pub(crate) const OTHER_USER_SINCE: u16 = 10;
+
+/// The protocol version that added [`Admission::WelcomeWith`] and [`FromNode::Provenance`].
+pub(crate) const PROVENANCE_SINCE: u16 = 10;
 
 /// The maximum size of a handshake frame in either direction.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -168,6 +172,9 @@ pub struct Welcome {
     /// Whether the operator has allowed other machines to connect without authentication or
     /// encryption.
     pub insecure: bool,
+    /// This is sent beside the other fields, and again whenever it changes.
+    #[serde(skip)]
+    pub provenance: Provenance,
 }
 
 /// The node's reply to [`Proof`].
@@ -175,6 +182,7 @@ pub struct Welcome {
 pub enum Admission {
     Welcome(Box<Welcome>),
     Refused(Rejection),
+    WelcomeWith(Box<Welcome>, Provenance),
 }
 
 /// A message from a console after the handshake.
@@ -311,4 +319,6 @@ pub enum FromNode {
         /// The fields that the encoding of `state` omits, in the same form as in [`Self::Change`].
         parts: Vec<(u8, Bytes)>,
     },
+    /// Replaces [`Welcome::provenance`]. It precedes the next state.
+    Provenance(Provenance),
 }

@@ -98,6 +98,7 @@ pub(super) fn create(
     }
     initial.snapshot.take_if(|_| found.snapshot.is_some());
     initial.entries.drain(..found.entries.len());
+    let predecessor = initial.predecessor;
     founding::fill(&mut store, initial, data_dir)?;
     store.idle()?;
     durable::create_dir_all(data_dir).map_err(|source| StorageError::Io {
@@ -105,5 +106,6 @@ pub(super) fn create(
         path: data_dir.to_owned(),
         source,
     })?;
-    write(data_dir, &record)
+    write(data_dir, &record)?;
+    founding::write_predecessor(data_dir, predecessor)
 }

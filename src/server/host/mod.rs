@@ -41,7 +41,7 @@ use super::control::port::{ControlServer, EventBus};
 use crate::model::{ClusterEventKind, RunState};
 use crate::node::driver::{self, Observed, Stop};
 pub use crate::node::driver::{Ended, HaltReason};
-use crate::raft::{Options, Remembered};
+use crate::raft::{Options, Remembered, Term};
 use crate::storage::faulty::Faulty;
 use crate::storage::fjall::FjallStorage;
 use crate::storage::peer_stores::PeerStores;
@@ -49,6 +49,7 @@ use crate::storage::preloaded::Preloaded;
 use crate::storage::{Identity, Storage, holds_a_store};
 use crate::transport::clock::IDLE_SECOND_TIMEOUT_US;
 use crate::transport::net::{Net, Tcp};
+use crate::transport::tcp::standing::MEETING_FILE;
 use crate::transport::tcp::{self, Peers, TcpSpec};
 use crate::transport::timer::Timer;
 use crate::transport::tls::Tls;
@@ -214,6 +215,12 @@ fn driver_spec(
             // The transport needs the member list before the node connects, and announces the
             // configuration's log index in its handshakes.
             membership.apply_configuration(&configuration);
+            // A node that has a term has met the others, even if release 0.7.0 has left the file in place.
+            if recovered.hard_state.current_term > Term::ZERO {
+                known.write_file(MEETING_FILE, None)?;
+            } else if known.incarnations().is_empty() && configuration.members().len() > 1 {
+                known.write_file(MEETING_FILE, Some(""))?;
+            }
             // The node's new epoch (start count) must be durable before any peer sees it.
             known.record_incarnation(recovered.epoch)?;
             lease.extend()?;

@@ -2,7 +2,8 @@
 //!
 //! Either source becomes the data directory of a node that has never been started. The new cluster
 //! has a new ID, so its nodes and any remaining old nodes reject each other. Nodes restored from
-//! the same backup with the same members derive the same ID, so they form one cluster.
+//! the same backup with the same members derive the same ID, so they form one cluster. Each names
+//! the old cluster as its predecessor, which keeps old members that find it from serving.
 //!
 //! A survivor cannot know which entries at the end of its log were committed. It keeps all of them,
 //! so that it loses no acknowledged write that it has, and then appends a configuration entry that
@@ -12,10 +13,12 @@
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 
 use super::{HaltReason, HostError, external_store, preflight};
+use crate::model::provenance::Predecessor;
 use crate::raft::{Configuration, Entry, EntryKind, HardState, LogPosition, NodeId, SnapshotMeta};
 use crate::server::StorageFactory;
 pub use crate::storage::backup::Backup;
@@ -85,8 +88,15 @@ pub(crate) fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), H
     let covers = SnapshotMeta { configuration: members, ..backup.snapshot.clone() };
     let hard_state = HardState { current_term: covers.last.term, voted_for: None };
     let body: Box<dyn Read + Send> = Box::new(backup.body()?);
-    let initial = InitialState { origin, hard_state, snapshot: Some((covers, body)), entries: Vec::new() };
+    let predecessor = replaced_now(backup.label.cluster, backup.label.taken_at_s.saturating_mul(1_000_000));
+    let initial = InitialState { origin, predecessor, hard_state, snapshot: Some((covers, body)), entries: Vec::new() };
     create(storage.as_ref(), data_dir, &identity, initial)
+}
+
+/// `last_seen_us` is a time at which the cluster existed, in case this machine's clock is behind.
+fn replaced_now(cluster: u128, last_seen_us: u64) -> Predecessor {
+    let now_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
+    Predecessor { cluster, replaced_at_us: now_us.max(last_seen_us.saturating_add(1)) }
 }
 
 fn create(
@@ -294,6 +304,9 @@ impl Survivor {
         // A user's store cannot be deleted after an interrupted attempt, so the next must arrive at the same ID.
         let unique = if storage.is_some() { store ^ entry.chain.0 } else { random::id() };
         entries.push(entry);
+        let earlier =
+            Predecessor::parse(&std::fs::read_to_string(self.from.join(Predecessor::FILE)).unwrap_or_default());
+        let predecessor = replaced_now(identity.cluster, earlier.map_or(0, |earlier| earlier.replaced_at_us));
         let identity = Identity {
             cluster: cluster_id::successor(renamed(identity.cluster, name), unique),
             node: id,
@@ -301,7 +314,7 @@ impl Survivor {
         };
         let snapshot = snapshot.map(|snapshot| (snapshot.meta, snapshot.body));
         let hard_state = HardState { current_term: term, voted_for: None };
-        let initial = InitialState { origin: origin(&self.from, name), hard_state, snapshot, entries };
+        let initial = InitialState { origin: origin(&self.from, name), predecessor, hard_state, snapshot, entries };
         create(storage, &self.to, &identity, initial)
     }
 }

@@ -21,6 +21,7 @@ use super::memory::MemoryMeter;
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::WAITING_EPOCH;
+use crate::model::provenance::Provenance;
 use crate::model::request::Nudge;
 use crate::model::{
     ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, NativeReport, NodeEnvironment, PeerTraffic,
@@ -94,10 +95,13 @@ pub(crate) trait Network: Send + Sync {
         None
     }
 
-    /// Returns the reason why this node must not serve reads, if a peer has rejected this node's
-    /// data directory.
-    fn exclusion(&self) -> Option<String> {
+    /// Returns why this node must not serve, if its data directory may belong to another history.
+    fn exclusion(&self) -> Option<Problem> {
         None
+    }
+
+    fn provenance(&self) -> Provenance {
+        Provenance::default()
     }
 
     /// Returns the peers whose connections are closed, if the network has connections.
@@ -163,8 +167,12 @@ impl Network for Peers {
         self.address_of(peer)
     }
 
-    fn exclusion(&self) -> Option<String> {
+    fn exclusion(&self) -> Option<Problem> {
         Self::exclusion(self)
+    }
+
+    fn provenance(&self) -> Provenance {
+        Self::provenance(self)
     }
 
     fn settings_agree(&self) -> bool {
@@ -317,7 +325,7 @@ impl HostedNode {
     }
 
     /// Returns the reason why this node must not serve reads, if there is one.
-    pub(crate) fn exclusion(&self) -> Option<String> {
+    pub(crate) fn exclusion(&self) -> Option<Problem> {
         self.network.get()?.exclusion()
     }
 
@@ -623,6 +631,10 @@ impl NodeService for HostedNode {
         }
     }
 
+    fn provenance(&self) -> Provenance {
+        self.network.get().map(|network| network.provenance()).unwrap_or_default()
+    }
+
     fn submit(&self, command: Bytes, to: ReplyTo) {
         self.send(ClientRequest::Submit(command), Caller::Client(to));
     }
@@ -638,8 +650,11 @@ impl NodeService for HostedNode {
     }
 
     fn read(&self, query: Bytes, level: ReadLevel, to: ReplyTo) {
-        if let Some(why) = self.exclusion() {
-            return to.reply(ControlReply::Client(ClientOutcome::ReadFailed { reason: why.into() }));
+        // A founder that waits only lacks a leader, so a client may try any read again but a local one.
+        if let Some(Problem { kind, text, .. }) = self.exclusion()
+            && (level == ReadLevel::Local || !matches!(kind, AlarmKind::Meeting { .. }))
+        {
+            return to.reply(ControlReply::Client(ClientOutcome::ReadFailed { reason: text.into() }));
         }
         let request = match level {
             ReadLevel::Linearizable => ClientRequest::Read { query, by_lease: false },

@@ -106,6 +106,7 @@ fn existing_file_is_replaced_only_by_complete_backup_with_overwrite() {
 
 fn initial() -> InitialState {
     InitialState {
+        predecessor: crate::model::provenance::Predecessor { cluster: 1, replaced_at_us: 2 },
         origin: String::new(),
         hard_state: HardState { current_term: Term(3), voted_for: None },
         snapshot: Some((covers(), Box::new(STATE))),

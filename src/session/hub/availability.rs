@@ -106,7 +106,13 @@ pub(super) fn obstacle(view: &ClusterView) -> Option<Refused> {
         return Some(Refused::new(RefusalCode::Unreachable, message));
     }
     view.alarms.iter().find_map(|alarm| {
-        let cause = match alarm.kind {
+        let cause = match &alarm.kind {
+            AlarmKind::Meeting { absent } => {
+                format!("the new founder {} waits for {}", alarm.about, format_node_ids(absent))
+            }
+            AlarmKind::Superseded { address } => {
+                format!("the cluster was restored or recovered as the one at {address}")
+            }
             AlarmKind::DataDirectory => format!("peers refuse the data directory of {}", alarm.about),
             AlarmKind::Duplicate => format!("two processes are running as {}", alarm.about),
             AlarmKind::OtherCluster { is_member: true } => {

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::endpoints;
 use super::lockout::{self, Stranger};
-use super::other_clusters::{self, Witnesses};
+use super::other_clusters::{self, Cluster, Witnesses};
 use crate::model::HaltCause;
 use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel, WAITING_EPOCH};
 use crate::model::signal::Reading;
@@ -118,7 +118,7 @@ impl Node {
 /// What was last found at an address that belongs to another cluster.
 struct Foreign {
     alarm: Alarm,
-    /// The ID of that cluster, unless it is the same as the session's.
+    /// The ID of that cluster, unless neither it nor the stores tell it from the session's.
     cluster: Option<u128>,
     checked_at: Instant,
 }
@@ -149,8 +149,8 @@ pub(super) struct Nodes {
     labels: BTreeMap<NodeId, MemberLabel>,
     /// The newest configuration that the nodes have reported.
     configuration: Option<Configuration>,
-    /// The cluster's ID and name, once a node has reported them.
-    cluster: Option<(u128, String)>,
+    /// The session's cluster, once a node has named one.
+    cluster: Option<Cluster>,
     foreign: BTreeMap<String, Foreign>,
     /// Since when no member has answered.
     alone_since: Option<Instant>,
@@ -231,7 +231,7 @@ impl Nodes {
         &self.listed
     }
 
-    pub(super) const fn cluster(&self) -> Option<&(u128, String)> {
+    pub(super) const fn cluster(&self) -> Option<&Cluster> {
         self.cluster.as_ref()
     }
 
@@ -453,7 +453,8 @@ impl Nodes {
         if self.cluster.is_none() {
             self.cluster = other_clusters::most_common(&self.open);
         }
-        let Some(cluster) = &self.cluster else { return };
+        let Some(cluster) = &mut self.cluster else { return };
+        cluster.learn_from(&self.open);
         let witnesses = Witnesses::new(&self.open, cluster);
         let alarms: Vec<_> =
             self.open.iter().map(|node| other_clusters::alarm(node, &self.open, &witnesses, cluster)).collect();
@@ -462,7 +463,7 @@ impl Nodes {
             let is_unreported =
                 node.is_live() && (node.snapshot.state.is_none() || !other_clusters::is_comparable(node));
             if let Some(alarm) = alarm {
-                let other = other_clusters::cluster_of(node).map(|(id, _)| *id).filter(|id| *id != cluster.0);
+                let other = if cluster.has(&node.snapshot) { None } else { Cluster::of(node).map(|it| it.id) };
                 self.foreign
                     .insert(self.open.remove(index).address, Foreign { alarm, cluster: other, checked_at: now });
             } else if node.snapshot.connection != ConnectionState::Connecting && !is_unreported {
@@ -535,22 +536,25 @@ impl Nodes {
 
     /// Returns alarms for the addresses that do not lead to a member of this cluster.
     pub(super) fn alarms(&self, engine: &EngineInfo) -> Vec<Alarm> {
-        let attribute = |(address, Foreign { alarm, .. }): (&String, &Foreign)| {
+        let mut alarms = Vec::new();
+        for (address, Foreign { alarm, .. }) in &self.foreign {
             // Only external engines have member IDs that are unique across clusters. So match by ID
             // only if the member has a label, which marks it as external.
             let is_same_member = |member: &&Member| {
                 member.control_address.as_ref() == Some(address)
                     || (member.id == alarm.node && self.labels.contains_key(&member.id))
             };
-            match self.members.values().find(is_same_member).filter(|member| self.live(member.id).is_none()) {
-                Some(member) => {
-                    Alarm::of_kind(member.id, AlarmKind::OtherCluster { is_member: true }, alarm.text.clone())
-                }
-                None => alarm.clone(),
+            let member = self.members.values().find(is_same_member).filter(|member| self.live(member.id).is_none());
+            if member.is_none() || matches!(alarm.kind, AlarmKind::Predecessor { .. }) {
+                alarms.push(alarm.clone());
             }
-        };
+            if let Some(member) = member {
+                alarms.push(Alarm::of_kind(member.id, AlarmKind::OtherCluster { is_member: true }, alarm.text.clone()));
+            }
+        }
         let leader = self.leader().and_then(|id| self.live(id));
-        self.foreign.iter().map(attribute).chain(endpoints::alarms(&self.open, &self.listed, leader, engine)).collect()
+        alarms.extend(endpoints::alarms(&self.open, &self.listed, leader, engine));
+        alarms
     }
 
     pub(super) fn take_events(&mut self, now: ClusterTime) -> Taken {

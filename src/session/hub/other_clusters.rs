@@ -3,43 +3,92 @@
 use std::sync::Arc;
 
 use super::nodes::Node;
+use crate::model::provenance::Provenance;
 use crate::model::split::Claim;
 use crate::model::{Alarm, AlarmKind, Polling};
 use crate::raft::{NodeId, Role};
 use crate::session::member::{MemberSnapshot, MemberState};
-use crate::transport::cluster_id;
+use crate::transport::cluster_id::{self, Lineage};
 
-/// A cluster's id and name.
-type Cluster = (u128, String);
+/// What identifies a cluster.
+#[derive(Clone)]
+pub(super) struct Cluster {
+    pub(super) id: u128,
+    pub(super) name: String,
+    provenance: Provenance,
+}
 
-pub(super) fn cluster_of(node: &Node) -> Option<&Cluster> {
-    node.snapshot.identity.as_ref()?.cluster.as_ref()
+impl Cluster {
+    pub(super) fn of(node: &Node) -> Option<Self> {
+        let identity = node.snapshot.identity.as_ref()?;
+        let (id, name) = identity.cluster.clone()?;
+        Some(Self { id, name, provenance: identity.provenance.clone() })
+    }
+
+    /// Whether a node may belong to this cluster. Returns false if it has not said yet.
+    pub(super) fn has(&self, snapshot: &MemberSnapshot) -> bool {
+        snapshot.identity.as_ref().is_some_and(|identity| {
+            let has_id = identity.cluster.as_ref().is_some_and(|(id, _)| *id == self.id);
+            has_id && !self.provenance.is_separate_from(&identity.provenance)
+        })
+    }
+
+    /// Adds what the nodes of this cluster know about it.
+    pub(super) fn learn_from(&mut self, all: &[Node]) {
+        for node in all {
+            if self.has(&node.snapshot)
+                && let Some(identity) = &node.snapshot.identity
+            {
+                self.provenance.learn_from(&identity.provenance);
+            }
+        }
+    }
+
+    const fn lineage(&self) -> Lineage {
+        Lineage { cluster: self.id, predecessor: self.provenance.predecessor }
+    }
 }
 
 /// Returns two counts by which to rank the cluster of `node`: its connected nodes, and the members
-/// that `node` lists.
+/// that `node` lists. No nodes count for a cluster that has given way to its successor.
 pub(super) fn support(node: &Node, all: &[Node]) -> (usize, usize) {
-    let id = |node| cluster_of(node).map(|(id, _)| id);
-    (all.iter().filter(|other| other.is_live() && id(other) == id(node)).count(), node.members().count())
+    let cluster = Cluster::of(node);
+    let mut connected = 0;
+    for other in all.iter().filter(|other| other.is_live()) {
+        let Some(cluster) = &cluster else {
+            connected += usize::from(Cluster::of(other).is_none());
+            continue;
+        };
+        if cluster.has(&other.snapshot) && is_superseded(other) {
+            return (0, node.members().count());
+        }
+        connected += usize::from(cluster.has(&other.snapshot));
+    }
+    (connected, node.members().count())
 }
 
-/// Returns the cluster with the most live nodes in `all`. A tie goes to the cluster with the longer
-/// member list, and then to the one that appears first.
+fn is_superseded(node: &Node) -> bool {
+    node.snapshot.identity.as_ref().is_some_and(|identity| identity.provenance.is_superseded)
+}
+
+/// Returns the cluster with the most [`support`] in `all`. A tie goes to the one that appears first.
 pub(super) fn most_common(all: &[Node]) -> Option<Cluster> {
-    let known = all.iter().rev().filter(|node| cluster_of(node).is_some());
-    known.max_by_key(|node| support(node, all)).and_then(cluster_of).cloned()
+    let known = all.iter().rev().filter(|node| Cluster::of(node).is_some());
+    known.max_by_key(|node| support(node, all)).and_then(Cluster::of)
 }
 
 /// The reports against which a node is checked before anything is sent to it.
 #[derive(Default)]
-pub(super) struct Witnesses(Vec<Arc<MemberState>>);
+pub(super) struct Witnesses {
+    cluster: Option<Cluster>,
+    states: Vec<Arc<MemberState>>,
+}
 
 impl Witnesses {
-    /// Takes the reports of the connected nodes with the cluster's ID, and those of others that are
-    /// still true.
-    pub(super) fn new(all: &[Node], (id, _): &Cluster) -> Self {
+    /// Takes the reports of the cluster's connected nodes, and those of others that are still true.
+    pub(super) fn new(all: &[Node], cluster: &Cluster) -> Self {
         let mut states: Vec<Arc<MemberState>> = Vec::new();
-        for node in all.iter().filter(|node| cluster_of(node).is_some_and(|(its, _)| its == id)) {
+        for node in all.iter().filter(|node| cluster.has(&node.snapshot)) {
             if let Some(state) = &node.snapshot.state
                 && state.claim().is_some_and(|claim| node.is_live() || claim.is_committed)
                 && !(node.is_shared() && all.iter().any(|other| other.is_direct() && other.id() == node.id()))
@@ -47,15 +96,19 @@ impl Witnesses {
                 states.push(Arc::clone(state));
             }
         }
-        Self(states)
+        Self { cluster: Some(cluster.clone()), states }
     }
 
     fn claims(&self) -> Vec<Claim<'_>> {
-        self.0.iter().filter_map(|state| state.claim()).collect()
+        self.states.iter().filter_map(|state| state.claim()).collect()
     }
 
     /// Whether the node with this report must not be picked as the leader, or for a local read.
     pub(super) fn overrule(&self, snapshot: &MemberSnapshot) -> bool {
+        let has_named_cluster = snapshot.identity.as_ref().is_some_and(|identity| identity.cluster.is_some());
+        if has_named_cluster && self.cluster.as_ref().is_some_and(|cluster| !cluster.has(snapshot)) {
+            return true;
+        }
         let claim = snapshot.state.as_ref().and_then(|state| state.claim());
         claim.is_some_and(|claim| claim.overruled_by(&self.claims()).is_some())
     }
@@ -68,7 +121,7 @@ impl Witnesses {
         claim.overruled_by(&claims)?;
         let leader = claims.iter().find(|it| Some(it.id) == claim.leader && it.leader == claim.leader)?;
         let witness = leader.overruled_by(&claims)?;
-        let term = |id: NodeId| self.0.iter().find(|state| state.id == id)?.report.as_ref()?.term;
+        let term = |id: NodeId| self.states.iter().find(|state| state.id == id)?.report.as_ref()?.term;
         (leader.leads_majority(&claims) || term(leader.id) > term(witness.id)).then_some(leader.id)
     }
 }
@@ -147,26 +200,42 @@ fn are_twins(one: &Node, other: &Node) -> bool {
 }
 
 /// Returns an alarm if the node belongs to a different cluster.
-pub(super) fn alarm(node: &Node, all: &[Node], witnesses: &Witnesses, (cluster, name): &Cluster) -> Option<Alarm> {
+pub(super) fn alarm(node: &Node, all: &[Node], witnesses: &Witnesses, ours: &Cluster) -> Option<Alarm> {
     let id = node.id()?;
     let address = &node.address;
-    let (its_cluster, other) = cluster_of(node)?;
+    let name = &ours.name;
+    let theirs = Cluster::of(node)?;
+    let is_ours = ours.has(&node.snapshot);
+    let is_predecessor = ours.lineage().succeeds(theirs.lineage());
+    if is_predecessor && is_superseded(node) {
+        let text = format!("{address} is {id} of the cluster that this one has replaced; it neither votes nor serves");
+        return Some(Alarm::of_kind(id, AlarmKind::Predecessor { address: address.clone() }, text));
+    }
     let mut earlier = all.iter().take_while(|other| other.address != *address);
-    let text = if let Some(twin) = earlier.find(|other| its_cluster == cluster && are_twins(other, node)) {
+    let text = if let Some(twin) = earlier.find(|other| is_ours && are_twins(other, node)) {
         format!("{address} has the ids of the server at {}, but is another server, and is ignored", twin.address)
-    } else if its_cluster == cluster && is_outsider(node, all) {
+    } else if is_ours && is_outsider(node, all) {
         format!(
             "{address} is {id} of another cluster with the same name ({name}) and is ignored; the two have no member in common"
         )
-    } else if its_cluster == cluster {
+    } else if is_ours {
         let verb = if witnesses.second_leader(node)? == id { "leads" } else { "belongs to" };
         format!("{address} is {id}, which {verb} another cluster with the id of {name}, and is ignored")
-    } else if other == name {
-        let difference =
-            if node.polled().is_some() { "their ids differ" } else { cluster_id::difference(*cluster, *its_cluster) };
+    } else if theirs.name == *name {
+        let difference = if node.polled().is_some() {
+            "their ids differ"
+        } else if theirs.id == ours.id {
+            "the two were bootstrapped or restored separately"
+        } else if is_predecessor {
+            "this one was restored or recovered later"
+        } else if theirs.lineage().succeeds(ours.lineage()) {
+            "that one was restored or recovered later"
+        } else {
+            cluster_id::difference(ours.id, theirs.id)
+        };
         format!("{address} is {id} of another cluster with the same name ({name}) and is ignored; {difference}")
     } else {
-        format!("{address} is {id} of another cluster ({other}), not of {name}, and is ignored")
+        format!("{address} is {id} of another cluster ({}), not of {name}, and is ignored", theirs.name)
     };
     Some(Alarm::of_kind(id, AlarmKind::OtherCluster { is_member: false }, text))
 }

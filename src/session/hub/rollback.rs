@@ -1,5 +1,5 @@
-//! Stops a session whose cluster has gone back to an earlier state under the same ID, as after the
-//! same backup was restored twice.
+//! Stops a session whose cluster has gone back to an earlier state under the same ID, as after all
+//! its volumes were rolled back.
 //!
 //! A request commits above every index that was acknowledged before it was first sent, and a
 //! linearizable read sees at least that index. An answer that breaks this rule is proof. Retries

@@ -105,7 +105,7 @@ impl Hub {
     }
 
     pub(super) fn masks_values(&self) -> bool {
-        let is_demo = self.nodes.cluster().is_some_and(|(id, _)| Some(*id) == self.config.demo_cluster);
+        let is_demo = self.nodes.cluster().is_some_and(|cluster| Some(cluster.id) == self.config.demo_cluster);
         self.capabilities.clients.is_yes() && self.config.mask_values.unwrap_or(!is_demo)
     }
 
@@ -143,7 +143,7 @@ impl Hub {
         let dropped = states.iter().fold(self.events.missed(), |sum, state| sum.saturating_add(state.dropped_details));
         let origin = self.launcher.info();
         let cluster = self.nodes.cluster();
-        let name = cluster.map_or(origin.name, |(_, name)| name.clone());
+        let name = cluster.map_or(origin.name, |cluster| cluster.name.clone());
         let mut view = ClusterView {
             branch: String::new(),
             version: self.publisher.version,

@@ -121,12 +121,12 @@ async fn accept_handshake(
     let echo = NonceProof::Echo(ours.nonce);
     let accepted = handshake::accept(&mut reader, &mut writer, ours, check, identify).await;
     match &accepted {
-        Ok(negotiated) => shared.on_accepted_by(&negotiated.peer).await,
+        Ok(negotiated) => shared.on_accepted_by(&negotiated.peer),
         Err((HandshakeError::RefusedThere(refusal), Some(peer))) if refusal.is_about_store() => {
             // Act on the peer's refusal only if it is not a replay of an old one. TLS rules out
             // replays. Without TLS, the peer must echo our nonce.
             if shared.spec.tls.is_some() || reader.next().await.is_ok_and(|proof| proof == Some(echo)) {
-                shared.on_refused_by(*peer, *refusal).await;
+                shared.on_refused_by(*peer, *refusal);
             }
         }
         Err(_) => {}
@@ -220,7 +220,7 @@ async fn read_frames(
             tracing::warn!("{} sent a message from {from} to {to} in epoch {}: connection closed", peer.id, epoch.0);
             return "it sent a message that is not its own".to_owned();
         }
-        if shared.exclusion.is_active() || !shared.delay_line.lock().admits(&envelope) {
+        if !shared.delay_line.lock().admits(&envelope) || !shared.standing.may_receive(&envelope.message) {
             continue;
         }
         // `borrow` locks the id of the peer's newest connection. Hold the lock until the message is

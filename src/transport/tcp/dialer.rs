@@ -191,7 +191,7 @@ async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Discon
                 continue;
             }
             _ = restarts.changed() => "the peer restarted".to_owned(),
-            () = shared.exclusion.recheck_due() => "reconnecting to check the membership".to_owned(),
+            () = shared.standing.recheck_due() => "reconnecting to check the membership".to_owned(),
             reason = exchange(shared, peer, local, reader, writer) => reason,
         };
         let reason = format!("connection to {peer_address}: {reason}");
@@ -208,12 +208,16 @@ async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Discon
 async fn dial_any(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Result<Connection, Disconnect> {
     let mut first_error = None;
     for peer_address in peer.candidates() {
-        match dial(shared, local, peer, &peer_address).await {
+        let dialed = dial(shared, local, peer, &peer_address).await;
+        shared.standing.update(|state| state.tried(peer.id));
+        match dialed {
             Ok(connection) => return Ok(connection),
             Err(refused @ Disconnect::Refused { is_misdirected: false, .. }) => return Err(refused),
             Err(error) => first_error = first_error.or(Some(error)),
         }
     }
+    // The peer may have no address at all.
+    shared.standing.update(|state| state.tried(peer.id));
     Err(first_error.unwrap_or_else(|| Disconnect::Failed(format!("the address of {} is not known yet", peer.id))))
 }
 
@@ -287,12 +291,20 @@ async fn dial(
     match &mut connection {
         Ok(connection) => {
             shared.roster.record_reached(peer.id, peer_address);
-            shared.on_accepted_by(&connection.negotiated.peer).await;
+            shared.on_accepted_by(&connection.negotiated.peer);
         }
         Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => {
             shared.roster.record_reached(*here, peer_address);
         }
-        Err(HandshakeError::RefusedThere(refusal)) => shared.on_refused_by(peer.id, *refusal).await,
+        Err(HandshakeError::RefusedThere(refusal)) => shared.on_refused_by(peer.id, *refusal),
+        Err(HandshakeError::OtherCluster(theirs)) if theirs.succeeds(shared.lineage()) => {
+            // Any other address may have been given to a copy of the cluster since the peer had it.
+            let is_own_address =
+                peer.route.borrow().candidates(None, None).first().is_some_and(|first| first == peer_address);
+            if is_own_address && shared.roster.is_member(peer.id) {
+                shared.standing.update(|state| state.found_successor(peer_address, theirs.cluster));
+            }
+        }
         Err(_) => {}
     }
     connection.map_err(|error| handshake_failed(&error, peer.id, peer_address))

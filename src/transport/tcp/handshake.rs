@@ -12,6 +12,9 @@
 //! [`PeerHello`] until its own nonce is echoed, and both nonces seed the checksums of all later
 //! frames ([`Negotiated::seed`]). A side that refuses sends the reason before it closes.
 //!
+//! An acceptor that refuses another cluster then sends its own [`Lineage`], by which the dialer
+//! recognizes a successor.
+//!
 //! The encodings of [`PeerHello`], `HelloReply`, `NonceProof`, `HandshakeEnd` and
 //! [`PeerRefusal`] must never change. New versions add data to [`PeerHello::metadata`] instead.
 
@@ -19,8 +22,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::node_info::NodeInfo;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::transport::alarm::{AlarmKind, Problem};
+use crate::transport::cluster_id::Lineage;
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 use crate::util::mutants::mutant;
 use crate::util::text::is_safe;
@@ -72,6 +77,10 @@ impl PeerHello {
     /// Returns the epoch and boot id, which identify the current run of the sender.
     pub(crate) const fn incarnation(&self) -> Incarnation {
         Incarnation { epoch: self.epoch, boot: self.boot }
+    }
+
+    fn lineage(&self) -> Lineage {
+        Lineage { cluster: self.cluster, predecessor: NodeInfo::decode(&self.metadata).predecessor }
     }
 
     /// Whether this hello only requests the cluster id, as a new node does before it joins.
@@ -302,9 +311,9 @@ pub enum HandshakeError {
     /// This node refused the peer.
     #[error("refused by this node: {0:?}")]
     RefusedHere(PeerRefusal),
-    /// This node refused the peer, which belongs to the cluster with this id.
-    #[error("refused by this node: the peer belongs to another cluster")]
-    OtherCluster(u128),
+    /// The acceptor refused the dialer, and the peer belongs to this other cluster.
+    #[error("the peer belongs to another cluster")]
+    OtherCluster(Lineage),
     /// The other side only wanted the cluster id, and this node has sent it.
     #[error("the other side requested the cluster id")]
     Introduced,
@@ -372,7 +381,15 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     writer.send(&ours).await?;
     let (version, echo, theirs) = match reader.next::<HelloReply>().await?.ok_or(HandshakeError::Closed)? {
         HelloReply::Hello { version, echo, hello } => (version, echo, hello),
-        HelloReply::Refused(refusal) => return Err(HandshakeError::RefusedThere(refusal)),
+        HelloReply::Refused(refusal) => {
+            // Release 0.7.0 closes the connection instead.
+            if refusal == PeerRefusal::Cluster
+                && let Ok(Some(theirs)) = reader.next().await
+            {
+                return Err(HandshakeError::OtherCluster(theirs));
+            }
+            return Err(HandshakeError::RefusedThere(refusal));
+        }
     };
     let checked = match check_claims(&ours, &theirs) {
         Ok(_) if echo != ours.nonce => Err(PeerRefusal::Replayed),
@@ -427,10 +444,12 @@ pub(crate) async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
         Ok(version) => version,
         Err(refusal) => {
             writer.send(&HelloReply::Refused(refusal)).await.map_err(anonymous)?;
-            let error = match refusal {
-                PeerRefusal::Cluster => HandshakeError::OtherCluster(theirs.cluster),
-                refusal => HandshakeError::RefusedHere(refusal),
-            };
+            if refusal == PeerRefusal::Cluster {
+                // Ignore send errors. A dialer of release 0.7.0 does not wait for this.
+                let _ = writer.send(&ours.lineage()).await;
+                return Err(claimed(HandshakeError::OtherCluster(theirs.lineage())));
+            }
+            let error = HandshakeError::RefusedHere(refusal);
             let has_valid_id = refusal != PeerRefusal::NotAPeer;
             return Err((error, has_valid_id.then_some(from)));
         }

@@ -20,8 +20,9 @@ pub(crate) mod redial;
 pub(crate) mod refusals;
 mod roster;
 mod send_queue;
+pub(crate) mod standing;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -35,12 +36,14 @@ use tokio::time::Instant;
 use super::admission::PendingHandshakes;
 use super::alarm::{AlarmKind, Problem};
 use super::clock::ClusterClock;
+use super::cluster_id::{self, Lineage};
 use super::delay_line::{DelayLine, Receivers as _};
 use super::faults::{Faults, Rules};
 use super::net::{Listener, Net, bind_advice};
 use super::probes::{ClockReading, LinkMeasurements, Probe};
 use super::tls::Tls;
-use super::{Dropped, Link, cluster_id};
+use super::{Dropped, Link};
+use crate::model::provenance::Provenance;
 use crate::model::sent::{SENT_RETENTION, SentMessage};
 use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId};
 use crate::util::mutants::mutant;
@@ -50,8 +53,8 @@ use acceptor::Origin;
 use handshake::{HandshakeError, MAGIC, PeerHello, PeerRefusal, VERSIONS};
 use node_info::{MemberIds, NodeInfo};
 use peer::{InboundRefusal, Peer, increment};
-use refusals::Exclusion;
 use roster::Roster;
+use standing::Standing;
 
 pub use acceptor::HANDSHAKE_LIMITS;
 pub use dialer::FRAME_BYTES_MAX;
@@ -130,16 +133,11 @@ pub trait KnownPeers: Send + Sync + 'static {
     /// Returns the most recent starts of this node on its current data directory, oldest first.
     fn incarnations(&self) -> Vec<Incarnation>;
 
-    /// Returns the saved set of peers that have rejected this node's data directory.
-    fn refused_by(&self) -> BTreeSet<NodeId> {
-        BTreeSet::new()
-    }
+    /// Returns the text of a small file beside these records, or `None` if it does not exist.
+    fn read_file(&self, name: &str) -> Option<String>;
 
-    /// Durably saves the set of peers that have rejected this node's data directory. May block on
-    /// disk.
-    fn store_refused_by(&self, _peers: &BTreeSet<NodeId>) -> Result<(), KnownPeerError> {
-        Ok(())
-    }
+    /// Durably replaces such a file, or removes it if `text` is `None`. May block on disk.
+    fn write_file(&self, name: &str, text: Option<&str>) -> Result<(), KnownPeerError>;
 }
 
 /// A failure to record a peer's identity.
@@ -223,6 +221,8 @@ impl LocalNode {
         let mut info = self.info.with_membership(shared.roster.own_membership(&listens));
         info.listens = Some(listens);
         info.committed_members = lock(&shared.committed).as_ref().map(MemberIds::of);
+        info.predecessor = shared.lineage().predecessor;
+        info.outlived = shared.standing.state().outlived;
         if let Some((reason, is_violation)) = shared.halt.get() {
             *(if *is_violation { &mut info.violation } else { &mut info.halted }) = Some(reason.clone());
         }
@@ -249,7 +249,10 @@ struct Shared {
     roster: Arc<Roster>,
     delay_line: DelayLine<Arc<Roster>>,
     handshakes: Arc<PendingHandshakes>,
-    exclusion: Exclusion,
+    standing: Arc<Standing>,
+    /// The store ids of this node and of its recorded peers. Unlike the records, they can be read
+    /// while the disk hangs.
+    stores: Mutex<BTreeMap<NodeId, u128>>,
     /// The newest configuration that is known to be committed.
     committed: Mutex<Option<Configuration>>,
     /// Why this node has halted, and whether that was a safety violation.
@@ -263,6 +266,10 @@ struct Shared {
 }
 
 impl Shared {
+    fn lineage(&self) -> Lineage {
+        Lineage { cluster: self.spec.cluster, predecessor: self.standing.state().predecessor }
+    }
+
     /// Builds the metadata that this node sends in handshakes. `incarnations` lists the node's
     /// recent starts.
     fn node_info(&self, incarnations: &[Incarnation]) -> NodeInfo {
@@ -273,7 +280,7 @@ impl Shared {
     /// id and current epoch.
     ///
     /// `sender` identifies the run of this node that produced the message. Nothing is sent once
-    /// that run is detached from the transport, or while this node is excluded from the cluster.
+    /// that run is detached from the transport, or while this node is [held](standing).
     fn may_send(&self, sender: Incarnation, envelope: &Envelope) -> bool {
         let is_attached = lock(&self.local).as_ref().is_some_and(|local| local.incarnation == sender);
         let Some(peer) = self.roster.get(envelope.to).filter(|_| is_attached) else { return false };
@@ -281,7 +288,7 @@ impl Shared {
         if !is_ours {
             increment(&peer.counts.unfit, 1);
         }
-        is_ours && !self.exclusion.is_active()
+        is_ours && self.standing.may_send(&envelope.message)
     }
 
     /// Returns the peer that sent `hello`, which must already be verified. If the peer is unknown,
@@ -337,16 +344,24 @@ impl Shared {
     }
 
     /// Records that a verified peer has refused this node.
-    async fn on_refused_by(&self, peer: NodeId, refusal: PeerRefusal) {
+    fn on_refused_by(&self, peer: NodeId, refusal: PeerRefusal) {
         let configuration = self.roster.configuration();
-        self.exclusion.update(|refusals| refusals.refused(peer, refusal, &configuration)).await;
+        self.standing.update(|state| state.refusals.refused(peer, refusal, &configuration));
     }
 
     /// Records that a peer has completed a handshake with this node.
-    async fn on_accepted_by(&self, hello: &PeerHello) {
-        let committed = NodeInfo::decode(&hello.metadata).committed_members;
+    fn on_accepted_by(&self, hello: &PeerHello) {
+        let info = NodeInfo::decode(&hello.metadata);
         let configuration = self.roster.configuration();
-        self.exclusion.update(|refusals| refusals.accepted(hello.from, committed.as_ref(), &configuration)).await;
+        self.standing.update(|state| {
+            state.refusals.accepted(hello.from, info.committed_members.as_ref(), &configuration);
+            state.answered(hello.from);
+            // A member that joined after the restore or recovery learns of it in this way.
+            state.predecessor = state.predecessor.or(info.predecessor);
+            if let Some(successor) = info.outlived {
+                state.outlive(successor);
+            }
+        });
     }
 
     /// Records a probe from a peer, unless a local fault rule cuts the link.
@@ -361,9 +376,12 @@ impl Shared {
     /// Records a peer's identity, syncing it to disk if it has changed.
     async fn remember(&self, identity: KnownPeer) -> Result<(), PeerRefusal> {
         let known = Arc::clone(&self.spec.peer_records);
-        let node = identity.node;
+        let KnownPeer { node, store, .. } = identity;
         match tokio::task::spawn_blocking(move || known.remember(&identity)).await {
-            Ok(Ok(())) => Ok(()),
+            Ok(Ok(())) => {
+                lock(&self.stores).insert(node, store);
+                Ok(())
+            }
             Ok(Err(KnownPeerError::OtherStore { .. })) => mutant!("accept_wiped_node", Err(PeerRefusal::Store), Ok(())),
             Ok(Err(KnownPeerError::NotSaved(reason))) => {
                 tracing::error!("cannot save the store id of {node}: {reason}");
@@ -393,8 +411,13 @@ impl Shared {
             }
         };
         let reason = match error {
+            HandshakeError::OtherCluster(theirs) if self.lineage().succeeds(*theirs) => {
+                format!(
+                    "{node} at {remote} belongs to another cluster, which this one has replaced: stop it, unless this one is a trial"
+                )
+            }
             HandshakeError::OtherCluster(theirs) => {
-                let difference = cluster_id::difference(self.spec.cluster, *theirs);
+                let difference = cluster_id::difference(self.spec.cluster, theirs.cluster);
                 format!("{node} at {remote} belongs to another cluster: {difference}; check --data-dir on both nodes")
             }
             _ if refused_here => refusal.explain_refused_peer(node, &remote),
@@ -402,7 +425,7 @@ impl Shared {
         };
         tracing::debug!("{reason}");
         if let Some(peer) = self.roster.get(node) {
-            if !refused_here && refusal.is_about_store() && !self.exclusion.is_active() {
+            if !refused_here && refusal.is_about_store() && !self.standing.state().refusals.excludes_node() {
                 // The peer rejected this node's data directory, but the rejection could be a
                 // replay. An older release proves that a rejection is fresh only on connections
                 // that it accepts. So dial the peer to confirm the rejection.
@@ -490,7 +513,8 @@ pub async fn open(spec: TcpSpec) -> Result<Peers, TcpError> {
         address,
         roster,
         handshakes: Arc::new(PendingHandshakes::new(HANDSHAKE_LIMITS)),
-        exclusion: Exclusion::new(Arc::clone(&spec.peer_records)),
+        standing: Arc::new(Standing::new(Arc::clone(&spec.peer_records))),
+        stores: Mutex::new(spec.peer_records.list().iter().map(|peer| (peer.node, peer.store)).collect()),
         committed: Mutex::default(),
         halt: OnceLock::new(),
         malformed: AtomicU64::new(0),
@@ -559,6 +583,7 @@ impl Peers {
     pub fn attach(&self, epoch: Epoch, store: u128) -> Link {
         self.detach();
         let shared = self.shared();
+        lock(&shared.stores).insert(shared.spec.node, store);
         let (inbox, incoming) = mpsc::channel(INBOX_CAPACITY);
         // Each start of the node is identified by a random boot id. Generate one, unless the store
         // has already recorded one for this `epoch`.
@@ -570,7 +595,9 @@ impl Peers {
         let info = shared.node_info(&incarnations);
         let conditions = watch::Sender::default();
         let local = Arc::new(LocalNode { incarnation, store, info, inbox, conditions: conditions.clone() });
+        let others = shared.roster.configuration().members().into_iter().filter(|id| *id != shared.spec.node);
         let mut tasks = lock(&shared.tasks);
+        tasks.spawn(shared.standing.begin(others.collect()));
         tasks.spawn({
             let shared = Arc::clone(shared);
             async move { shared.delay_line.run().await }
@@ -581,7 +608,7 @@ impl Peers {
         for peer in shared.roster.all() {
             shared.spawn_dialer(&peer);
         }
-        let is_excluded = Arc::clone(&shared.exclusion.flag);
+        let is_excluded = Arc::clone(&shared.standing.is_held);
         let shared = Arc::downgrade(shared);
         let outgoing = Box::new(move |envelope| {
             if let Some(shared) = shared.upgrade().filter(|shared| shared.may_send(incarnation, &envelope)) {
@@ -600,12 +627,23 @@ impl Peers {
         futures_util::future::join_all(peers.iter().map(|peer| dialer::repeat_handshake(shared, &local, peer))).await;
     }
 
-    /// Returns the alarm text if a peer has rejected this node's data directory, which excludes
-    /// this node from the cluster.
-    pub(crate) fn exclusion(&self) -> Option<String> {
-        self.shared()
-            .exclusion
-            .alarm(|| self.view().iter().filter(|peer| peer.connected || peer.inbound).map(|peer| peer.id).collect())
+    /// Returns why this node neither votes nor serves, if it is [held](standing).
+    pub(crate) fn exclusion(&self) -> Option<Problem> {
+        let shared = self.shared();
+        if !shared.standing.is_held.load(Relaxed) {
+            return None;
+        }
+        let connected: Vec<_> =
+            shared.roster.all().iter().filter(|peer| peer.is_connected()).map(|peer| peer.id).collect();
+        shared.standing.state().problem(&connected)
+    }
+
+    /// Returns what tells this node's cluster from others.
+    pub(crate) fn provenance(&self) -> Provenance {
+        let shared = self.shared();
+        let state = shared.standing.state().clone();
+        let stores = if state.has_doubtful_store() { BTreeMap::new() } else { lock(&shared.stores).clone() };
+        Provenance { stores, predecessor: state.predecessor, is_superseded: state.is_superseded() }
     }
 
     /// Closes all connections. Messages in flight are lost.
@@ -711,7 +749,11 @@ impl Peers {
         // node, not to the claimed id.
         alarms.extend(recent.map(|(_, reason, _)| Problem::local(AlarmKind::Access, reason.clone())));
         drop(non_members);
-        alarms.extend(self.exclusion().map(|text| Problem::local(AlarmKind::DataDirectory, text)));
+        // Those alarms would look for the mistake in the successor.
+        if shared.standing.state().is_superseded() {
+            alarms.retain(|alarm| alarm.kind != AlarmKind::Identity);
+        }
+        alarms.extend(self.exclusion());
         alarms.sort_by(|one, other| one.text.cmp(&other.text));
         alarms.dedup_by(|one, other| one.text == other.text);
         alarms

@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::model::provenance::Predecessor;
 use crate::raft::{Configuration, Epoch, Incarnation, Index, NodeId};
 use crate::util::codec;
 use crate::util::text::sanitize_str;
@@ -20,6 +21,8 @@ const LISTENS: u8 = 5;
 const VIOLATION: u8 = 6;
 const HALTED: u8 = 7;
 const COMMITTED_MEMBERS: u8 = 8;
+const PREDECESSOR: u8 = 9;
+const OUTLIVED: u8 = 10;
 
 /// The description of a safety violation is truncated to this many bytes.
 const VIOLATION_BYTES_MAX: usize = 160;
@@ -89,6 +92,9 @@ pub(crate) struct NodeInfo {
     pub halted: Option<String>,
     /// The newest membership that the node knows to be committed.
     pub committed_members: Option<MemberIds>,
+    pub predecessor: Option<Predecessor>,
+    /// The id of a successor beside which the cluster has gone on.
+    pub outlived: Option<u128>,
 }
 
 impl NodeInfo {
@@ -143,6 +149,8 @@ impl NodeInfo {
             (MEMBERSHIP, Some(codec::encode(&self.membership))),
             (VIOLATION, violation.map(|reason| codec::encode(&reason))),
             (HALTED, halted.map(|reason| codec::encode(&reason))),
+            (PREDECESSOR, self.predecessor.as_ref().map(codec::encode)),
+            (OUTLIVED, self.outlived.as_ref().map(codec::encode)),
             (SETTINGS, Some(codec::encode(&self.settings))),
             (PROGRAM, Some(codec::encode(&self.program))),
             (LISTENS, self.listens.as_ref().map(codec::encode)),
@@ -175,6 +183,8 @@ impl NodeInfo {
                 VIOLATION => info.violation = codec::decode(&part).ok(),
                 HALTED => info.halted = codec::decode(&part).ok(),
                 COMMITTED_MEMBERS => info.committed_members = codec::decode(&part).ok(),
+                PREDECESSOR => info.predecessor = codec::decode(&part).ok(),
+                OUTLIVED => info.outlived = codec::decode(&part).ok(),
                 _ => {}
             }
         }

@@ -8,21 +8,15 @@
 //! excludes the node from the whole cluster.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
 
-use tokio::sync::watch;
-
-use super::KnownPeers;
 use super::handshake::PeerRefusal;
 use super::node_info::MemberIds;
-use crate::raft::{Configuration, NodeId, format_node_ids};
+use crate::raft::{Configuration, NodeId};
 use crate::util::mutants::mutant;
 
 /// The peers that have rejected this node's data directory as wiped or outdated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Refusals(BTreeSet<NodeId>);
+pub(crate) struct Refusals(pub(super) BTreeSet<NodeId>);
 
 impl Refusals {
     pub(crate) fn excludes_node(&self) -> bool {
@@ -65,90 +59,6 @@ impl Refusals {
         let was_removed =
             |node| committed.is_some_and(|members| members.has_removed(node)) && !local_configuration.has_removed(node);
         self.0.retain(|node| *node != peer && !mutant!("refusal_outlives_member", was_removed(*node), false));
-    }
-}
-
-/// How often a node repeats its handshakes after being rejected by a peer. The rejection ends when
-/// that peer is removed from the cluster, and the handshakes reveal the removal.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
-
-/// Tracks which peers have rejected this node's data directory. The set is saved to disk, and all
-/// of the node's connections share it.
-pub(super) struct Exclusion {
-    peer_records: Arc<dyn KnownPeers>,
-    refusals: watch::Sender<Refusals>,
-    /// Whether any peer rejects this node's data directory. This is an atomic because it is checked
-    /// for every message.
-    pub(super) flag: Arc<AtomicBool>,
-    /// Held while the refusals are written to disk.
-    save_lock: tokio::sync::Mutex<()>,
-}
-
-impl Exclusion {
-    pub(super) fn new(peer_records: Arc<dyn KnownPeers>) -> Self {
-        let refusals = Refusals(peer_records.refused_by());
-        let flag = Arc::new(AtomicBool::new(refusals.excludes_node()));
-        Self { peer_records, refusals: watch::Sender::new(refusals), flag, save_lock: tokio::sync::Mutex::default() }
-    }
-
-    pub(super) fn is_active(&self) -> bool {
-        self.flag.load(Relaxed)
-    }
-
-    /// Waits until this node has been excluded from its cluster for [`RECHECK_INTERVAL`], at which
-    /// point it should repeat its handshakes.
-    pub(super) async fn recheck_due(&self) {
-        loop {
-            // This cannot fail, because `self` owns the channel's sender.
-            drop(self.refusals.subscribe().wait_for(Refusals::excludes_node).await);
-            tokio::time::sleep(RECHECK_INTERVAL).await;
-            if self.is_active() {
-                return;
-            }
-        }
-    }
-
-    /// Updates the set of peers that refuse this node, and saves the set to disk if it changed.
-    pub(super) async fn update(&self, change: impl FnOnce(&mut Refusals)) {
-        let has_changed = self.refusals.send_if_modified(|refusals| {
-            let before = refusals.clone();
-            change(refusals);
-            self.flag.store(refusals.excludes_node(), Relaxed);
-            *refusals != before
-        });
-        if !has_changed {
-            return;
-        }
-        if let Some(alarm) = self.alarm(Vec::new) {
-            tracing::warn!("{alarm}");
-        } else {
-            tracing::info!("peers no longer refuse this node's data directory");
-        }
-        let _guard = self.save_lock.lock().await;
-        let peer_records = Arc::clone(&self.peer_records);
-        let refused_by = self.refusals.borrow().0.clone();
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || peer_records.store_refused_by(&refused_by)).await {
-            tracing::error!("cannot save the list of peers that refuse this node: {error}");
-        }
-    }
-
-    /// Returns the alarm text if this node is excluded from its cluster.
-    pub(super) fn alarm(&self, connected: impl FnOnce() -> Vec<NodeId>) -> Option<String> {
-        let refused_by: Vec<_> = self.refusals.borrow().0.iter().copied().collect();
-        if refused_by.is_empty() {
-            return None;
-        }
-        let accepted_by: Vec<_> = connected().into_iter().filter(|peer| !refused_by.contains(peer)).collect();
-        let accepted = if accepted_by.is_empty() {
-            String::new()
-        } else {
-            format!(" (accepted by {})", format_node_ids(&accepted_by))
-        };
-        Some(format!(
-            "this node neither votes nor serves, because its data directory is not the one known to {}{accepted}: if the others \
-             have a leader, use `member replace`; if not, keep all data and see \"Refused nodes\" in docs/operating/backup.md",
-            format_node_ids(&refused_by)
-        ))
     }
 }
 

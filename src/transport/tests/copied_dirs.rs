@@ -66,6 +66,14 @@ impl KnownPeers for KnownWithStarts {
     fn incarnations(&self) -> Vec<Incarnation> {
         self.starts.clone()
     }
+
+    fn read_file(&self, name: &str) -> Option<String> {
+        self.peers.read_file(name)
+    }
+
+    fn write_file(&self, name: &str, text: Option<&str>) -> Result<(), KnownPeerError> {
+        self.peers.write_file(name, text)
+    }
 }
 
 /// Adds node 2 to the simulation, running on the given disk.

@@ -77,6 +77,8 @@ fn peer_frames_match_golden_files() {
         "HelloReply::Refused",
         &framed(&HelloReply::Refused(PeerRefusal::Version { supported: (1, 1) }), 0),
     );
+    let predecessor = Some(crate::model::provenance::Predecessor { cluster: 5, replaced_at_us: 70_000 });
+    assert_golden("lineage", "Lineage", &framed(&crate::transport::cluster_id::Lineage { cluster: 6, predecessor }, 0));
     assert_golden("proof_echo", "NonceProof::Echo", &framed(&NonceProof::Echo(u128::MAX), 0));
     assert_golden(
         "proof_refused",

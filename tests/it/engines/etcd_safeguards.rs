@@ -213,14 +213,18 @@ fn member_of_another_cluster_is_reported_and_unused_for_backup_or_transfer() {
         }
         cluster.etcdctl(0, "put key stray-value");
         cluster.etcdctl(1, "put key real-value");
-        cluster.expect("why", 0, &["another cluster responds at the address of cp-a", "next: stop cp-a"]);
+        cluster.expect(
+            "why",
+            0,
+            &["another cluster responds at the address of cp-a", "decide which cluster has the right data"],
+        );
         cluster.expect("check --expect 3", 2, &["another cluster"]);
         // Give the console only the address of member cp-b, so that it logs in there. Member cp-a
         // now belongs to another cluster, and cannot verify that token.
         let only_b = vec![cluster.endpoints[1].clone()];
         let all = std::mem::replace(&mut cluster.endpoints, only_b);
         if !keeps_cluster_id {
-            cluster.expect("why", 0, &["next: stop cp-a"]);
+            cluster.expect("why", 0, &["decide which cluster has the right data"]);
         }
         cluster.endpoints = all;
         cluster.endpoints.drain(..usize::from(!keeps_cluster_id));

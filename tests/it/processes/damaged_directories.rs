@@ -104,6 +104,10 @@ fn single_node(root: &Path, ledger: &mut Ledger) -> Member {
 fn last_survivor(root: &Path, ledger: &mut Ledger) -> Member {
     let members = members(root);
     let all: Vec<_> = members.iter().collect();
+    // The founders must meet once.
+    let founders: Vec<_> = members.iter().map(Member::start).collect();
+    run_script(&all, "wait converged timeout 60s\n");
+    drop(founders);
     write_until_snapshot(&all[..2], ledger);
     let _processes: Vec<_> = members.iter().map(Member::start).collect();
     run_script(&all, "wait converged timeout 60s\n");

@@ -541,7 +541,7 @@ async fn impostor_peer_is_refused_with_alarm_despite_correct_cluster_id() {
     for _ in 0..20 {
         let refused = |refusal: PeerRefusal| format!("{:?}", HandshakeError::RefusedThere(refusal));
         let wrong_cluster = refused_handshake(port, PeerHello { cluster: 0x0b, ..base.clone() }).await;
-        assert_eq!(format!("{wrong_cluster:?}"), refused(PeerRefusal::Cluster));
+        assert!(matches!(wrong_cluster, HandshakeError::OtherCluster(theirs) if theirs.cluster == 0x0a));
         let other = refused_handshake(port, PeerHello { epoch: Epoch(u64::MAX), ..base.clone() }).await;
         assert_eq!(format!("{other:?}"), refused(PeerRefusal::Store));
         let ninth = refused_handshake(port, PeerHello { from: NodeId(9), ..base.clone() }).await;

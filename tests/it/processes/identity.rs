@@ -214,11 +214,14 @@ fn wiped_node_is_refused_even_with_bootstrap_flag() {
 #[ignore = "real time"]
 fn node_of_other_cluster_is_refused_with_alarm() {
     let mut cluster = Cluster::prepare();
-    let foreign_node = Member { cluster: Some("0c"), ..cluster.members[&3].clone() }.start();
+    let third = cluster.members[&3].clone();
+    let founder = third.start();
     cluster.start_node(1);
     cluster.start_node(2);
     let ours = [cluster.control(1), cluster.control(2)];
     write(&ours, "first", "first");
+    drop(founder);
+    let foreign_node = Member { cluster: Some("0c"), dir: third.dir.with_extension("foreign"), ..third }.start();
     for reporter in [1, 2] {
         let text = wait_for_alarm(&cluster.controls()[..2], reporter, "belongs to another cluster");
         assert!(text.contains("n3 at 127.0.0.1:"), "{text}");

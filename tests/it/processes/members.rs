@@ -179,18 +179,3 @@ fn console_spawns_processes_for_added_members() {
     assert_eq!(session.value("read k"), "1");
     assert!(session.finish().success());
 }
-
-#[test]
-#[ignore = "real time"]
-fn cluster_has_sessions_and_grows_although_a_founder_never_started() {
-    let mut nodes = Cluster::prepare(3, &[]);
-    nodes.restart(1);
-    nodes.restart(2);
-    let added = nodes.join();
-    let mut console = nodes.console();
-    console.request_ok("wait leader");
-    console.request_ok("submit INCR counter");
-    console.request_ok(&format!("member add n{added} {}", nodes.peer_address(added)));
-    let cluster = &console.request_ok("status")["status"]["cluster"];
-    assert_eq!((&cluster["log_version"], &cluster["log_version_waits_for"]), (&5.into(), &().into()));
-}

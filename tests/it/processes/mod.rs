@@ -19,10 +19,12 @@ mod exports;
 mod figures_and_keys;
 mod flush_errors;
 mod formats;
+mod founders_and_successors;
 mod four_uses;
 #[cfg(target_os = "linux")]
 mod full_memory;
 mod headless;
+mod histories;
 #[cfg(target_os = "linux")]
 mod hostile_clients;
 mod hosting_modes;

@@ -206,7 +206,7 @@ fn programs_give_up_when_the_same_backup_is_restored_again() {
         assert!(!answer.contains(r#""e":"ok""#), "{answer}");
         answer.contains(r#""code":"other_cluster""#).then_some(answer)
     });
-    assert!(answer.contains(r#""e":"info""#), "{answer}");
+    assert!(answer.contains(r#""e":"fail""#), "the write should not reach the new cluster: {answer}");
     programs.assert_give_up(ErrorKind::OtherCluster, 76);
     assert_eq!(until("the load to end", || load.0.try_wait().unwrap()).code(), Some(76));
     programs.dashboard.until_shown("attach again");

@@ -1,5 +1,6 @@
 //! A scripted node that sends consoles whatever a test specifies, over loopback TCP.
 
+use raft_tui::model::provenance::Provenance;
 use raft_tui::server::control::protocol::{
     Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
     Member, NodeState, Proof, Purpose, SubscriptionLevel, VERSIONS, Welcome,
@@ -87,6 +88,7 @@ pub fn welcome(epoch: u64) -> Welcome {
         chaos: false,
         members: vec![Member { id: NodeId(1), peer_address: "127.0.0.1:1".into(), control_address: None }],
         insecure: false,
+        provenance: Provenance::default(),
     }
 }
 

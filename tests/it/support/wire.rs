@@ -63,6 +63,7 @@ impl Net for AddressBook {
 #[derive(Debug, Default)]
 pub struct MemoryPeers {
     peers: Mutex<BTreeMap<NodeId, KnownPeer>>,
+    files: Mutex<BTreeMap<String, Option<String>>>,
 }
 
 impl KnownPeers for MemoryPeers {
@@ -85,6 +86,15 @@ impl KnownPeers for MemoryPeers {
 
     fn incarnations(&self) -> Vec<Incarnation> {
         Vec::new()
+    }
+
+    fn read_file(&self, name: &str) -> Option<String> {
+        self.files.lock().unwrap().get(name)?.clone()
+    }
+
+    fn write_file(&self, name: &str, text: Option<&str>) -> Result<(), KnownPeerError> {
+        self.files.lock().unwrap().insert(name.to_owned(), text.map(str::to_owned));
+        Ok(())
     }
 }
 

@@ -89,7 +89,7 @@ async fn add_learner(api: &Api, survey: &Survey, name: &str, peer_url: &str) -> 
     let all: Vec<_> = others.chain([format!("{name}={peer_url}")]).collect();
     let [name, peer_url, all] = [name, peer_url, &all.join(",")].map(shell_word);
     Ok(format!(
-        "{name} is a learner. Start it with an empty data directory and these flags, then run `member promote {name}`:\n\
+        "{name} is a learner. Start it with an empty data directory, nothing in any --wal-dir, and these flags, then run `member promote {name}`:\n\
          --name {name} --initial-advertise-peer-urls {peer_url} --initial-cluster-state existing --initial-cluster {all}"
     ))
 }

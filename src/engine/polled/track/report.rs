@@ -9,6 +9,7 @@ use crate::engine::polled::directory::Directory;
 use crate::engine::polled::reading::RaftPosition;
 use crate::model::exchange::Member;
 use crate::model::lag_trend::LagTrend;
+use crate::model::provenance::Provenance;
 use crate::model::timing::{LONGEST_ELECTION, STUCK_TIME, WARM_UP};
 use crate::model::{
     Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, Figures, FollowerProgress, Latency, LinkTraffic,
@@ -150,6 +151,7 @@ impl MemberTracker {
             access: Access::Viewer,
             chaos: false,
             chaos_allowed: false,
+            provenance: Provenance::default(),
             members: Vec::new(),
         }
     }

@@ -23,6 +23,7 @@ use super::routing::Routing;
 use super::state::ServerState;
 use crate::model::FailureReason;
 use crate::model::event::ClusterEvent;
+use crate::model::provenance::Provenance;
 use crate::node::ClientOutcome;
 use crate::server::control::pings;
 use crate::server::control::protocol::{ControlReply, FromConsole, FromNode, NodeState, SubscriptionLevel};
@@ -64,7 +65,7 @@ pub(super) async fn serve(
     tokio::select! {
         () = revoked(&state, &peer) => tracing::info!(who = %peer.name, "disconnected a console whose token was revoked"),
         () = read_loop(&state, &peer, traffic, reader, &outbox) => {}
-        result = write_loop(&state, traffic, writer, outbox_rx, &outbox) => {
+        result = write_loop(&state, &peer, traffic, writer, outbox_rx, &outbox) => {
             if let Err(error) = result {
                 tracing::debug!(from = %peer.address, %error, "cannot write to a console");
             }
@@ -129,6 +130,8 @@ struct Subscription {
     next_events_at: Instant,
     number: u64,
     last: Option<Arc<NodeState>>,
+    /// The last one that was sent, or `None` if the console cannot read any.
+    provenance: Option<Provenance>,
 }
 
 /// The next thing to write to the console.
@@ -142,6 +145,7 @@ type ReceivedEvent = Result<Arc<ClusterEvent>, RecvError>;
 
 async fn write_loop(
     state: &Arc<ServerState>,
+    peer: &Peer,
     traffic: &Traffic,
     mut writer: FrameWriter,
     mut outbox_rx: mpsc::UnboundedReceiver<OutboxItem>,
@@ -155,6 +159,7 @@ async fn write_loop(
         next_events_at: Instant::now(),
         number: 0,
         last: None,
+        provenance: peer.provenance.clone(),
     };
     let mut items = Vec::new();
     let mut unwritten = Vec::new();
@@ -321,6 +326,13 @@ impl Subscription {
             // This state may be newer than the one that was watched. If the node then changed back,
             // the client would never learn of it.
             server.update_routing(&state);
+        }
+        if let Some(sent) = &mut self.provenance {
+            let provenance = server.spec.node.provenance();
+            if *sent != provenance {
+                writer.feed(&FromNode::Provenance(provenance.clone())).await?;
+                *sent = provenance;
+            }
         }
         let mut parts = changes(self.last.as_deref(), &state)?;
         // Schedule from now, so that a slow console gets one update instead of a backlog.

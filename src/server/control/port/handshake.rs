@@ -12,10 +12,11 @@ use super::HANDSHAKE_TIMEOUT;
 use super::local_users::Caller;
 use super::state::{ServerState, SessionGuard};
 use crate::model::operation::Access;
+use crate::model::provenance::Provenance;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::protocol::{
-    Admission, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, OTHER_USER_SINCE, Proof, Purpose, Rejection,
-    VERSIONS, Welcome,
+    Admission, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, OTHER_USER_SINCE, PROVENANCE_SINCE, Proof,
+    Purpose, Rejection, VERSIONS, Welcome,
 };
 use crate::server::control::tokens::{Claim, Holder, is_valid_name, random_bytes};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
@@ -31,6 +32,8 @@ pub(super) struct Peer {
     /// The token that the console authenticated with, if any.
     pub(super) holder: Option<Holder>,
     pub(super) is_client: bool,
+    /// What the handshake has said about the cluster, or `None` if the console cannot read that.
+    pub(super) provenance: Option<Provenance>,
     pub(super) _guard: SessionGuard,
 }
 
@@ -74,9 +77,14 @@ pub(super) async fn accept(
     let purpose = reader.next::<Purpose>().await.ok()??;
     let is_allowed = check_user(state, version, listener, from).await;
     match is_allowed.and_then(|()| authenticate(state, &hello, &claim, &proof, purpose, from)) {
-        Ok((peer, welcome)) => {
+        Ok((mut peer, welcome)) => {
+            peer.provenance = (version >= PROVENANCE_SINCE).then(|| welcome.provenance.clone());
+            let admission = match peer.provenance.clone() {
+                Some(provenance) => Admission::WelcomeWith(Box::new(welcome), provenance),
+                None => Admission::Welcome(Box::new(welcome)),
+            };
             writer.set_max_bytes(FRAME_BYTES_MAX);
-            writer.send(&Admission::Welcome(Box::new(welcome))).await.ok()?;
+            writer.send(&admission).await.ok()?;
             reader.set_max_bytes(FRAME_BYTES_MAX);
             Some((peer, reader, writer))
         }
@@ -140,6 +148,15 @@ fn authenticate(
     let name = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
     let guard = state.join_session(hello.session, verified_name.as_deref(), hello.access, purpose)?;
     let is_client = purpose == Purpose::Client;
-    let peer = Peer { name, address, session: hello.session, access: hello.access, holder, is_client, _guard: guard };
+    let peer = Peer {
+        name,
+        address,
+        session: hello.session,
+        access: hello.access,
+        holder,
+        is_client,
+        provenance: None,
+        _guard: guard,
+    };
     Ok((peer, welcome))
 }

@@ -41,6 +41,7 @@ use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::model::operation::{ClockRate, LinkRule, Links};
 use crate::model::policy::ChaosFlags;
+use crate::model::provenance::Provenance;
 use crate::model::refusal::Refused;
 use crate::node::FrozenState;
 use crate::raft::{Index, MemberChange, NodeId};
@@ -83,6 +84,10 @@ pub trait NodeService: Send + Sync + 'static {
 
     /// Returns the cluster's members, as known to the node.
     fn members(&self) -> Vec<Member>;
+
+    fn provenance(&self) -> Provenance {
+        Provenance::default()
+    }
 
     fn submit(&self, command: Bytes, to: ReplyTo);
 

@@ -20,20 +20,21 @@ pub(super) struct Routing {
     members: Vec<Member>,
     configuration: Configuration,
     is_configuration_committed: bool,
-    has_refused_directory: bool,
+    /// The alarms that explain why a node does not serve.
+    exclusions: Vec<AlarmKind>,
 }
 
 impl Routing {
     pub(super) fn of(state: &NodeState) -> Option<Self> {
         let status = state.status()?;
+        let kinds = (0..state.alarms.len()).map(|index| state.alarm_kind(index).0);
         Some(Self {
             run_state: state.run_state.clone(),
             leader: status.leader.map(|leader| (leader, status.hard_state.current_term)),
             members: state.members.clone(),
             configuration: status.configuration.clone(),
             is_configuration_committed: status.commit >= status.configuration.index(),
-            has_refused_directory: (0..state.alarms.len())
-                .any(|index| matches!(state.alarm_kind(index).0, AlarmKind::DataDirectory | AlarmKind::Duplicate)),
+            exclusions: kinds.filter(AlarmKind::excludes_node).collect(),
         })
     }
 }

@@ -232,6 +232,7 @@ impl ServerState {
             chaos: self.spec.keys.is_enabled(),
             members: self.spec.node.members(),
             insecure: self.spec.insecure,
+            provenance: self.spec.node.provenance(),
         })
     }
 

@@ -171,6 +171,18 @@ fn interrupted_kubernetes_blocks_finish_when_pasted_again() {
 }
 
 #[test]
+#[ignore = "needs root and iproute2"]
+fn kubernetes_blocks_end_with_a_step_if_a_node_is_dead() {
+    let Some(Platform { managed, blocks, .. }) = &mut kubernetes() else { return };
+    managed.write_around_a_backup();
+    managed.run_only(&[]);
+    managed.paste_with_a_dead_node(&blocks.recover);
+    managed.paste_with_a_dead_node(&blocks.restore);
+    managed.run_only(&[1, 2, 3]);
+    managed.assert_keys(1, &["saved"]);
+}
+
+#[test]
 fn maintenance_pod_uses_the_volume_as_a_node_does() {
     let pod = &YamlLoader::load_from_str(POD).unwrap()[0];
     let node = &YamlLoader::load_from_str(KUBERNETES).unwrap()[2]["spec"]["template"];

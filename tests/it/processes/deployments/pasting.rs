@@ -99,6 +99,18 @@ impl Managed {
         assert_eq!(output.code, 0, "{output:?}\n{}", self.cluster.shell.run("tail -n 6 raft?/log").stdout);
     }
 
+    /// Pastes a block while the node of the pod `raft-1` is dead, and takes the step that it prints.
+    pub(super) fn paste_with_a_dead_node(&mut self, block: &Block) {
+        self.cluster.shell.write("dead", "");
+        let output = self.paste_with(block, "DRY=1");
+        assert!(output.code == 1 && output.contains_all(&["make sure that it is off"]), "{output:?}");
+        let step = output.text.split('\'').find(|text| text.starts_with("kubectl")).expect("a step should be printed");
+        for text in [step.replace("POD", "raft-1"), block.text.clone()] {
+            let output = self.paste_with(&Block { text, ..block.clone() }, "DRY=1");
+            assert_eq!(output.code, 0, "{output:?}");
+        }
+    }
+
     /// Asserts that a block which has finished before stops, and leaves the running nodes alone.
     pub(super) fn assert_refuses(&mut self, block: &Block) {
         let before = (self.cluster.shell.ok(RESULT), self.process_ids());
