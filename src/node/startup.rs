@@ -122,7 +122,7 @@ fn halted_by(error: &StorageError) -> Ended {
 }
 
 /// A process that runs out of memory is killed without a word, so this is its only chance to say why.
-/// It is no error, because a state machine may need less memory than its snapshot has bytes.
+/// It is not an error, because a state machine may need less memory than its snapshot has bytes.
 pub(super) fn warn_if_too_large(meta: &SnapshotMeta, memory: Option<MemoryUse>) {
     let Some(memory) = memory else { return };
     let text = format!(

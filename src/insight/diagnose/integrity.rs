@@ -122,7 +122,7 @@ impl Evidence<'_> {
         Some(NextStep::new(format!(
             "start {awaited}, and check that the founders reach each other's peer ports. If this cluster has run \
              before, the data of {waiting} is missing: check the volumes and --data-dir. If it is new, and a founder is \
-             gone for good, start over: stop {waiting}, move each data directory aside, and bootstrap again with that \
+             gone permanently, start over: stop {waiting}, move each data directory aside, and bootstrap again with that \
              founder left out of --peers"
         )))
     }

@@ -118,7 +118,7 @@ impl Node {
 /// What was last found at an address that belongs to another cluster.
 struct Foreign {
     alarm: Alarm,
-    /// The ID of that cluster, unless neither it nor the stores tell it from the session's.
+    /// The ID of that cluster, unless it has the session's ID and stores.
     cluster: Option<u128>,
     checked_at: Instant,
 }

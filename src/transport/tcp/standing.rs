@@ -149,7 +149,7 @@ impl State {
             (AlarmKind::Superseded { address: address.clone() }, reason)
         } else if !self.unmet.is_empty() {
             let reason = format!(
-                "it is a new founder, and waits for {}: start every node in --peers, or run `why` if one is gone for good",
+                "it is a new founder, and waits for {}: start every node in --peers, or run `why` if one is gone permanently",
                 format_node_ids(&self.unmet)
             );
             (AlarmKind::Meeting { absent: self.unmet.iter().copied().collect() }, reason)
@@ -305,5 +305,40 @@ impl Standing {
     async fn is_released(&self) -> bool {
         let records = Arc::clone(&self.records);
         matches!(spawn_blocking(move || records.read_file(SUPERSEDED_FILE)).await, Ok(None))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::support::wire::{MemoryPeers, N2, N3};
+
+    fn started() -> Arc<Standing> {
+        let standing = Arc::new(Standing::new(Arc::new(MemoryPeers::default())));
+        tokio::spawn(standing.begin([N2, N3].into()));
+        standing
+    }
+
+    fn may_vote(standing: &Standing) -> bool {
+        standing.may_receive(&Message::PreVote { last: crate::raft::LogPosition::ZERO })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn node_votes_only_after_it_has_tried_every_member() {
+        let standing = started();
+        for peer in [N2, N3] {
+            assert!(!may_vote(&standing));
+            standing.update(|state| state.tried(peer));
+        }
+        assert!(may_vote(&standing));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lookup_that_hangs_delays_the_first_vote_by_four_seconds() {
+        let standing = started();
+        sleep(Duration::from_millis(3_999)).await;
+        assert!(!may_vote(&standing));
+        sleep(Duration::from_millis(2)).await;
+        assert!(may_vote(&standing));
     }
 }

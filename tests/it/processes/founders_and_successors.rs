@@ -195,6 +195,21 @@ fn old_members_give_way_until_the_operator_takes_the_printed_step() {
 
 #[test]
 #[ignore = "real time"]
+fn member_that_joined_the_successor_stops_old_members_too() {
+    let mut hosts = Hosts::with_data();
+    hosts.running.clear();
+    hosts.shell.ok("raft-tui recover -d d1 --to new --as-only-member --yes");
+    hosts.start_with(4, "new", &[4], "");
+    let (peer, control, seed) = (hosts.peer_address(1), hosts.control_address(1), hosts.peer_address(4));
+    let line = format!("exec raft-tui node --id 4 -d joined --listen {peer} --control {control} --join {seed} &> out1");
+    hosts.running.insert(1, ChildGuard(hosts.shell.command(&line).spawn().expect("the node should start")));
+    hosts.expect(&[4], &format!("member add n4 {peer} --arm test"), 0, &[]);
+    hosts.start(&[2, 3]);
+    hosts.expect(&[2, 3], "why", 0, &[&format!("next: if the newer cluster at {peer}")]);
+}
+
+#[test]
+#[ignore = "real time"]
 fn trial_at_the_address_of_a_member_does_not_stop_a_running_cluster() {
     let mut hosts = Hosts::with_data();
     hosts.recover("");

@@ -178,7 +178,7 @@ async fn custom_state_machine_is_refused_more_data_before_it_runs_out_of_memory(
     let text = error.to_string();
     assert!(error.kind() == raft_tui::ErrorKind::NoSpace && names > 600, "after {names} names: {text}");
     assert!(text.contains("raise the memory limit") && text.contains("adds_data"), "{text}");
-    assert_eq!(client.read(format!("{:060000}", names - 1)).await.expect("reads should go on"), "taken");
+    assert_eq!(client.read(format!("{:060000}", names - 1)).await.expect("reads should continue"), "taken");
     for child in servers.children.iter_mut().flatten() {
         assert_eq!(child.try_wait().expect("the status should be available"), None);
     }

@@ -1,4 +1,4 @@
-//! Four hosts, on which nodes run either in this process or as processes of their own.
+//! Four hosts, on which nodes run either in this process or as separate processes.
 
 use std::collections::BTreeMap;
 use std::fs::File;

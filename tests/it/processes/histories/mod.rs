@@ -33,7 +33,7 @@ const STEPS: usize = 12;
 const FOUNDERS: [(u64, usize); 3] = [(1, 0), (2, 1), (3, 2)];
 const CLIENTS_MAX: usize = 4;
 /// How long a client waits whose history may be gone.
-const PATIENCE: Duration = Duration::from_millis(400);
+const SHORT_TIMEOUT: Duration = Duration::from_millis(400);
 /// For this long, a former leader may still deliver what it has queued for a node that was down.
 const QUEUE_AGE_MAX: Duration = Duration::from_secs(2);
 
@@ -63,7 +63,7 @@ enum Origin {
     Recovered(usize),
 }
 
-/// A client that stays connected, and counts its writes in a key of its own.
+/// A client that stays connected, and counts its writes in a separate key.
 struct Witness {
     client: Client,
     name: String,
@@ -309,7 +309,7 @@ impl World {
             self.settle().await;
             let mut clients = Vec::new();
             for (history, host) in self.serving.clone() {
-                let client = self.connect([host].into_iter(), 25 * PATIENCE).await.ok_or("no connection")?;
+                let client = self.connect([host].into_iter(), Duration::from_secs(10)).await.ok_or("no connection")?;
                 if !self.labelled.contains(&history) {
                     let command = KvCommand::Set { key: "history".into(), value: history.to_string().into() };
                     client.submit(command.encode()).await.map_err(|error| error.to_string())?;
@@ -329,7 +329,7 @@ impl World {
         let hosts = self.some_hosts(HOSTS);
         let is_worth_trying = self.serving.values().any(|host| hosts.contains(host));
         if is_worth_trying
-            && let Some(client) = self.connect(hosts.into_iter(), PATIENCE).await
+            && let Some(client) = self.connect(hosts.into_iter(), SHORT_TIMEOUT).await
             && let Ok(reply) = client.read(label_query()).await
         {
             let history = self.serving.keys().copied().find(|history| label(*history).encode() == reply);
