@@ -193,7 +193,7 @@ impl LineFormat {
 
     /// Formats the response to `status` as text, with the message counts that the dashboard shows.
     pub(crate) fn status_with_messages(self, view: &ClusterView) -> String {
-        let table = table_with(view, &insight::assess(view, None), LastColumns::Messages);
+        let table = table_with(view, &insight::diagnose(view, None), LastColumns::Messages);
         format!("= status: {}{}", insight::summary(view), self.response_lines(&table))
     }
 

@@ -7,9 +7,11 @@
 //! Report ages are measured against the newest report, so that a console that loses its network
 //! does not diagnose a cluster failure.
 
+use std::cell::OnceCell;
 use std::time::Duration;
 
-use super::diagnose::reason::NodeProblem;
+use super::reasons::reason::{NodeProblem, Reason};
+use super::verdict::Verdict;
 use crate::model::TICK;
 use crate::model::timing::{LONGEST_ELECTION, STOPPED_TIMER, Timeouts};
 use crate::model::{
@@ -84,6 +86,9 @@ pub(super) struct Evidence<'a> {
     pub(super) max_election_timeout: ClusterDuration,
     /// The age at which a report is outdated.
     pub(super) stale_after: Duration,
+    /// The verdict on writes and its reason. Each is decided once, when it is first needed.
+    pub(super) verdict: OnceCell<Verdict>,
+    pub(super) reason: OnceCell<Reason>,
 }
 
 pub(super) fn report_age(node: &NodeView) -> Duration {
@@ -96,6 +101,8 @@ impl<'a> Evidence<'a> {
         let interval = view.nodes.iter().filter_map(|node| Some(node.vitals.polling.as_ref()?.interval)).max();
         Self {
             view,
+            verdict: OnceCell::new(),
+            reason: OnceCell::new(),
             stale_after: STALE_REPORT.max(STALE_REPORT_POLLS * interval.unwrap_or_default()),
             newest_report_age: reported.map(report_age).min(),
             max_election_timeout: LONGEST_ELECTION.of(impact::usual_election_timeout(&view.nodes) * TICK),
@@ -516,7 +523,7 @@ pub(crate) struct QuorumMargin {
 pub(crate) fn quorum_margin(view: &ClusterView, voters: &[NodeId], added: Option<NodeId>) -> Option<QuorumMargin> {
     let tolerated = tolerated_failures(view)?;
     let evidence = Evidence::of(view);
-    let is_healthy = super::verdict(view).is_healthy();
+    let is_healthy = evidence.verdict().is_healthy();
     let leader = if is_healthy { evidence.leader() } else { None };
     let mut able = voters.to_vec();
     able.retain(|voter| added == Some(*voter) || can_store(&evidence, leader, *voter));

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use super::diagnose::next_step::NextStep;
-use super::diagnose::reason::NodeProblem;
 use super::kind::{Kind, Resource};
+use super::reasons::next_step::NextStep;
+use super::reasons::reason::NodeProblem;
 use crate::model::{Alarm, Operation, grammar};
 use crate::raft::NodeId;
 use crate::util::mutants::mutant;
@@ -176,6 +176,14 @@ impl Finding {
     /// Formats the remedy as a command line.
     pub(crate) fn remedy_line(&self) -> Option<String> {
         self.remedy.as_ref().map(|remedy| safe(&grammar::print(remedy)))
+    }
+}
+
+/// Adds to a text the command line that fixes the problem, if there is one.
+pub(crate) fn with_remedy(text: &str, remedy: Option<&Operation>) -> String {
+    match remedy {
+        Some(remedy) => format!("{text}; try `{}`", safe(&grammar::print(remedy))),
+        None => text.to_owned(),
     }
 }
 

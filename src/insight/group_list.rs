@@ -9,18 +9,15 @@ use std::sync::Arc;
 
 use serde::Serialize;
 
-use super::assess::Assessment;
-use super::diagnose::next_step::NextStep;
-use super::diagnose::reason::Reason;
-use super::diagnose::{Explanation, explain};
+use super::diagnose::Diagnosis;
 use super::evidence::{Evidence, count_up, is_up_by_peers};
 use super::finding::{Finding, Severity, Subject, describe_groups};
-use super::kind::{Kind, Resource};
-use super::rules::{integrity, members, writes};
-use super::verdict::{Verdict, verdict};
+use super::kind::Kind;
+use super::reasons::next_step::NextStep;
+use super::rules::{self, Scope};
 use crate::model::confirmation::Confirmation;
 use crate::model::lag_trend::{LagTrend, Positions};
-use crate::model::timing::{LEADERLESS_STALL, SECOND_LOOK, STUCK_TIME};
+use crate::model::timing::{SECOND_LOOK, STUCK_TIME};
 use crate::model::{Alarm, AlarmKind, Cause, ClusterView, Limits};
 use crate::raft::{Index, NodeId};
 use crate::util::text::safe;
@@ -59,11 +56,11 @@ pub(crate) struct GroupHealth {
 impl GroupHealth {
     pub(crate) const HEADING: [&str; 8] = ["GROUP", "STATE", "LEADER", "TERM", "COMMIT", "UP", "LAG", "CAUSE"];
 
-    fn of(view: &ClusterView, assessment: Assessment) -> Self {
+    fn of(view: &ClusterView, diagnosis: Diagnosis) -> Self {
         let leader = view.known_leader();
         Self {
             name: view.name.clone(),
-            state: match assessment.severity() {
+            state: match diagnosis.severity() {
                 Some(Severity::Critical) => GroupState::Critical,
                 Some(Severity::Warning | Severity::Unknown) => GroupState::Warning,
                 Some(Severity::Note) | None => GroupState::Ok,
@@ -75,7 +72,7 @@ impl GroupHealth {
             up: Some(view.nodes.iter().filter(|node| node.is_running() || is_up_by_peers(view, node)).count())
                 .min(count_up(view)),
             lag: view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| view.lag(node)).max(),
-            causes: assessment.findings.into_iter().map(|finding| finding.text).collect(),
+            causes: diagnosis.findings.into_iter().map(|finding| finding.text).collect(),
         }
     }
 
@@ -230,7 +227,8 @@ impl GroupAssessor {
     pub(crate) fn add(&mut self, mut view: ClusterView) {
         view.limits = self.limits;
         self.follow_lags(&mut view);
-        let mut found = find(&view);
+        let evidence = Evidence::of(&view);
+        let mut found = rules::run(&evidence, Scope::Survey);
         found.retain(|finding| {
             let subject = finding.subjects[0].clone();
             let (stuck_at, needed) = match subject {
@@ -251,12 +249,11 @@ impl GroupAssessor {
         for finding in &found {
             self.join(finding, &view.name);
         }
-        let evidence = Evidence::of(&view);
         if let Some(leader) = evidence.leader() {
             let successors = evidence.successors(leader).map(|node| node.id).collect();
             self.list.led.entry(leader.id).or_default().push(LedGroup { name: view.name.clone(), successors });
         }
-        self.list.groups.push(GroupHealth::of(&view, Assessment::of(found)));
+        self.list.groups.push(GroupHealth::of(&view, Diagnosis::of(&evidence, found)));
     }
 
     /// Raises an alarm for each replica that is falling behind.
@@ -327,30 +324,4 @@ impl GroupAssessor {
 /// because a lag of a few entries is normal and must not reorder the list.
 fn badness(group: &GroupHealth) -> (usize, Option<u32>) {
     (group.causes.len(), (group.lag.unwrap_or(0) / 100).checked_ilog10())
-}
-
-/// Runs the rules that one reading of a group can decide. The others concern whole servers, which
-/// the session watches.
-fn find(view: &ClusterView) -> Vec<Finding> {
-    let evidence = Evidence::of(view);
-    let mut found = members::problems(&evidence);
-    // A replica that is stopped for a reason of its own sends nothing, but its links are not at fault.
-    let disabled = evidence.reported_problems(Cause::can_disable);
-    found.retain(|finding| {
-        finding.resource != Some(Resource::Network)
-            || disabled.iter().all(|(node, _)| !finding.members().contains(node))
-    });
-    found.extend(integrity::lost_entries(&evidence));
-    found.extend(members::leaders(&evidence));
-    found.extend(members::lag(&evidence));
-    let is_stalled = matches!(verdict(view), Verdict::Stalled { .. });
-    if is_stalled || view.known_leader().is_none() {
-        let explanation =
-            explain(view).unwrap_or_else(|| Explanation::of(Reason::NoLeader { not_reporting: Vec::new() }));
-        let finding = writes::finding(&evidence, Kind::WritesStalled, &explanation.reason.to_string(), explanation);
-        // One reading cannot tell an election from an outage.
-        let wait = if is_stalled { ClusterDuration::ZERO } else { evidence.timeouts(LEADERLESS_STALL) };
-        found.push(finding.with_severity(Severity::Critical).confirmed_after(wait));
-    }
-    found
 }

@@ -1,10 +1,8 @@
 //! Interprets node reports: whether the cluster accepts writes, why it does not, and how to fix it.
 //!
-//! `assess` returns the one list of findings from which every output prints. The module does no
+//! `diagnose` returns the one diagnosis from which every output prints. The module does no
 //! I/O and never guesses a value that was not reported.
 
-mod answer;
-mod assess;
 mod diagnose;
 mod evidence;
 mod finding;
@@ -21,6 +19,7 @@ mod no_service;
 mod outages;
 pub(crate) mod paper_rules;
 mod problem_log;
+mod reasons;
 pub mod report;
 mod rules;
 pub mod signals;
@@ -31,16 +30,10 @@ pub(crate) mod trends;
 mod verdict;
 
 use crate::model::kind;
-pub use answer::{Answer, answer};
-pub use assess::{Assessment, assess};
-pub(crate) use diagnose::links::{MeasuredLink, Reachability, connected_groups, link};
-pub use diagnose::next_step::NextStep;
-pub(crate) use diagnose::next_step::best_successor;
-pub use diagnose::reason::{NodeProblem, Reason, VoterSet};
-pub(crate) use diagnose::watch_time::wait_to_diagnose;
-pub use diagnose::{Explanation, diagnose_topic, explain};
+pub use diagnose::{Diagnosis, diagnose};
 pub use evidence::{Presence, count_up, presence, spare_voters};
 pub(crate) use evidence::{is_known, quorum_margin, route_failure, tolerated_failures};
+pub(crate) use finding::with_remedy;
 pub use finding::{Finding, Severity, Subject};
 pub(crate) use forecast::forecast;
 pub(crate) use forecast::score::ForecastTracker;
@@ -54,6 +47,11 @@ pub(crate) use member_changes::MemberChanges;
 pub use no_service::NoService;
 pub(crate) use outages::outage_cause;
 pub(crate) use problem_log::ProblemLog;
+pub(crate) use reasons::links::{MeasuredLink, Reachability, connected_groups, link};
+pub use reasons::next_step::NextStep;
+pub(crate) use reasons::next_step::best_successor;
+pub use reasons::reason::{NodeProblem, Reason, VoterSet};
+pub(crate) use reasons::watch_time::wait_to_diagnose;
 pub(crate) use text::forecast::{
     brief_forecast, describe_expected_effect, describe_forecast, describe_forecast_result, describe_past_forecast,
     describe_score, forecast_without_times,

@@ -6,12 +6,13 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use super::answer::Answer;
-use super::diagnose::next_step::NextStep;
-use super::diagnose::reason::Reason;
+use super::diagnose::Diagnosis;
 use super::evidence::Evidence;
 use super::finding::{Finding, Severity, Subject};
 use super::kind::Kind;
+use super::reasons::next_step::NextStep;
+use super::reasons::reason::Reason;
+use super::verdict::Verdict;
 use crate::model::{Cause, ClusterView, ConnectFailure, EngineInfo};
 
 /// What the endpoints said when none of them served.
@@ -58,9 +59,19 @@ impl NoService {
         members.map_or(asked > 1, |members| 2 * asked >= members)
     }
 
-    /// Returns the finding about a cluster of that many `members`.
+    /// Diagnoses a cluster of that many `members`.
     #[must_use]
-    pub fn finding(&self, members: Option<u64>) -> Finding {
+    pub fn diagnose(&self, members: Option<u64>) -> Diagnosis {
+        let mut diagnosis = if self.is_total(members) {
+            Diagnosis::new(Verdict::Stalled { lasted: None }, Reason::NoKnownPeers { nodes: Vec::new() })
+        } else {
+            Diagnosis::new(Verdict::Unknown { silence: None }, Reason::NoReports { cause: None })
+        };
+        diagnosis.findings.push(self.finding(members));
+        diagnosis
+    }
+
+    fn finding(&self, members: Option<u64>) -> Finding {
         let step = self.step();
         if self.is_total(members) {
             let text = format!("writes stalled: no server serves clients: {}", self.replies);
@@ -69,17 +80,6 @@ impl NoService {
         let text = format!("writes unknown: no listed server serves clients: {}", self.replies);
         let step = step.after("list all members in --endpoints, since the others may be working. Also ");
         Finding::new(Kind::WritesUnknown, Subject::Cluster, text, step).with_severity(Severity::Unknown)
-    }
-
-    /// Answers `why`, whatever its topic.
-    #[must_use]
-    pub fn answer(&self) -> Answer {
-        let reason = if self.is_total(None) {
-            Reason::NoKnownPeers { nodes: Vec::new() }
-        } else {
-            Reason::NoReports { cause: None }
-        };
-        Answer::of_finding(reason, self.finding(None))
     }
 
     fn addresses(&self, test: impl Fn(ConnectFailure) -> bool) -> Vec<&str> {

@@ -8,10 +8,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::diagnose::explain;
-use super::diagnose::reason::{NodeProblem, Reason};
 use super::evidence::{Evidence, Presence, report_age, unreachable_problem};
 use super::paper_rules;
+use super::reasons::reason::{NodeProblem, Reason};
 use super::verdict::{Verdict, is_electing, verdict};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, Hosting, Interruption, LoggedOutage, OutagePhases,
@@ -307,10 +306,11 @@ pub(super) const fn is_transfer(event: &Event) -> bool {
 /// Returns why writes are blocked, unless the view only shows a stage of an ordinary election.
 fn lasting_cause(view: &ClusterView) -> Option<Reason> {
     // As the last report of a dead leader ages, its followers appear to be the silent ones.
-    if Evidence::of(view).leader().is_some_and(|leader| leader.failure().is_some()) {
+    let evidence = Evidence::of(view);
+    if evidence.leader().is_some_and(|leader| leader.failure().is_some()) {
         return None;
     }
-    let reason = explain(view)?.reason;
+    let reason = evidence.obstacle()?.clone();
     let is_slow =
         |(_, problem): &(NodeId, NodeProblem)| matches!(problem, NodeProblem::Disk { .. } | NodeProblem::Link { .. });
     let awaits_first_commit = matches!(reason, Reason::NotReplicated { .. } | Reason::EarlierTerm { .. })
@@ -340,6 +340,6 @@ pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reas
     };
     lasting_cause(view)
         .or_else(lost_leader)
-        .or_else(|| Some(explain(view)?.reason))
+        .or_else(|| Evidence::of(view).obstacle().cloned())
         .unwrap_or(Reason::NoLeader { not_reporting: Vec::new() })
 }

@@ -3,8 +3,8 @@
 //! A node that is cut off campaigns alone, and its higher term deposes a working leader when it
 //! returns. And a leader that receives no replies stays, for as long as its heartbeats arrive.
 
-use super::diagnose::reason::Reason;
 use super::evidence::Evidence;
+use super::reasons::reason::Reason;
 use crate::model::{ClusterHistory, ClusterView, ElectionRules, LoneCandidate, NodeView, Return};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};

@@ -4,12 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::assess::{Assessment, explains, is_in_doubt};
+use super::diagnose::{Diagnosis, explains, is_in_doubt};
 use super::evidence::{Evidence, Presence};
 use super::finding::{Finding, Severity, Subject};
 use super::kind::{Course, Kind, Role};
 use super::rules;
-use super::verdict::verdict;
 use crate::model::confirmation::Confirmation;
 use crate::model::timing::SECOND_LOOK;
 use crate::model::{ClusterEventKind, ClusterView, Hosting};
@@ -48,7 +47,7 @@ pub(crate) struct ProblemLog {
 impl ProblemLog {
     /// Looks at a new view, and notes in it which findings are still in doubt. Returns the events.
     pub(crate) fn update(&mut self, view: &mut ClusterView) -> Vec<ClusterEventKind> {
-        let mut found = rules::run(&Evidence::of(view));
+        let mut found = rules::run(&Evidence::of(view), rules::Scope::Session);
         self.keep_links_certain(&Evidence::of(view), &mut found);
         self.confirmation.look(view.watched());
         for finding in found
@@ -64,10 +63,10 @@ impl ProblemLog {
         if (found.is_empty() && self.open.is_empty()) || !evidence.is_known() {
             return Vec::new();
         }
-        let assessment = Assessment::of(found).lasting(view);
-        self.note_faults(&assessment, view.now);
-        let mut events = self.end_problems(&evidence, &assessment);
-        events.extend(self.begin_problems(&evidence, &assessment));
+        let diagnosis = Diagnosis::of(&evidence, found).lasting(view);
+        self.note_faults(&diagnosis, view.now);
+        let mut events = self.end_problems(&evidence, &diagnosis);
+        events.extend(self.begin_problems(&evidence, &diagnosis));
         events
     }
 
@@ -76,7 +75,7 @@ impl ProblemLog {
     fn keep_links_certain(&mut self, evidence: &Evidence<'_>, found: &mut [Finding]) {
         let known = std::mem::take(&mut self.links_known_down);
         for finding in found.iter_mut().filter(|finding| finding.kind == Kind::LinkDown) {
-            let may_be_over = finding.members().iter().any(|member| rules::has_just_found_leader(evidence, *member));
+            let may_be_over = finding.members().iter().any(|member| evidence.has_just_found_leader(*member));
             if known.contains(&finding.subjects[0]) && !may_be_over {
                 finding.confirm_after = ClusterDuration::ZERO;
             }
@@ -86,9 +85,9 @@ impl ProblemLog {
         }
     }
 
-    fn begin_problems(&mut self, evidence: &Evidence<'_>, assessment: &Assessment) -> Vec<ClusterEventKind> {
+    fn begin_problems(&mut self, evidence: &Evidence<'_>, diagnosis: &Diagnosis) -> Vec<ClusterEventKind> {
         let mut begun = Vec::new();
-        for finding in assessment.findings.iter().filter(|finding| is_logged(finding, evidence.view)) {
+        for finding in diagnosis.findings.iter().filter(|finding| is_logged(finding, evidence.view)) {
             let is_new =
                 finding.subjects.iter().any(|subject| !self.open.contains_key(&(finding.kind, subject.clone())));
             if is_new && !self.may_be_aftereffect(evidence, finding) {
@@ -107,8 +106,8 @@ impl ProblemLog {
         events
     }
 
-    fn note_faults(&mut self, assessment: &Assessment, now: ClusterTime) {
-        for fault in assessment.all().filter(|finding| finding.kind.row().role == Role::Fault) {
+    fn note_faults(&mut self, diagnosis: &Diagnosis, now: ClusterTime) {
+        for fault in diagnosis.all().filter(|finding| finding.kind.row().role == Role::Fault) {
             for member in fault.members() {
                 self.faults_seen.insert((member, fault.kind), now);
             }
@@ -130,14 +129,13 @@ impl ProblemLog {
         })
     }
 
-    fn end_problems(&mut self, evidence: &Evidence<'_>, assessment: &Assessment) -> Vec<ClusterEventKind> {
+    fn end_problems(&mut self, evidence: &Evidence<'_>, diagnosis: &Diagnosis) -> Vec<ClusterEventKind> {
         let view = evidence.view;
         let now = view.now;
-        let is_healthy = verdict(view).is_healthy();
+        let is_healthy = diagnosis.verdict.is_healthy();
         let mut events = Vec::new();
         self.open.retain(|(kind, subject), problem| {
-            let is_present =
-                assessment.all().any(|finding| finding.kind == *kind && finding.subjects.contains(subject));
+            let is_present = diagnosis.all().any(|finding| finding.kind == *kind && finding.subjects.contains(subject));
             if is_present {
                 problem.returns += usize::from(problem.absent_since.is_some());
                 problem.last_seen = now;
@@ -146,7 +144,7 @@ impl ProblemLog {
             // not over.
             let is_visible = |member: &NodeId| {
                 view.node(*member).is_none_or(|node| evidence.presence(node) == Presence::Up)
-                    && !assessment.impairs(*member)
+                    && !diagnosis.impairs(*member)
             };
             if is_present || !is_healthy || !subject.members().iter().all(is_visible) {
                 problem.absent_since = None;

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use super::diagnose::links::link;
+use super::reasons::links::link;
 use crate::model::{ClusterView, Figure, Figures, NodeView, Unit};
 use crate::raft::{Index, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime, Span};

@@ -21,10 +21,10 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-use super::diagnose::entries::{apply_lag, first_of_own_term};
-use super::diagnose::reason::NodeProblem;
 use super::evidence::{Evidence, count_up, is_lost_by_peers};
 use super::paper_rules::irreplaceable_leader;
+use super::reasons::entries::{apply_lag, first_of_own_term};
+use super::reasons::reason::NodeProblem;
 use crate::model::timing::{COMMIT_STALL, LEADERLESS_STALL};
 use crate::model::{
     AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, Pace, ReadProbe, RunState,
@@ -128,18 +128,11 @@ impl fmt::Display for Verdict {
 /// Decides whether the cluster accepts writes.
 #[must_use]
 pub fn verdict(view: &ClusterView) -> Verdict {
-    // The nodes' timers restart with each leader, so take the duration from the outage. Only the
-    // nodes know the length of an outage that began before the session.
-    let began = view.history.outage_began().filter(|began| *began > ClusterTime::ZERO);
-    match (verdict_from_reports(view), began.map(|began| view.now.since(began))) {
-        (Verdict::Slow { .. }, Some(lasted)) => Verdict::Slow { lasted },
-        (Verdict::Stalled { lasted: Some(_) }, lasted @ Some(_)) => Verdict::Stalled { lasted },
-        (verdict, _) => verdict,
-    }
+    Evidence::of(view).verdict()
 }
 
-fn verdict_from_reports(view: &ClusterView) -> Verdict {
-    let evidence = Evidence::of(view);
+fn verdict_from_reports(evidence: &Evidence<'_>) -> Verdict {
+    let view = evidence.view;
     let since = evidence.since_leader();
     if evidence.is_known_stopped() {
         return Verdict::Stalled { lasted: since.filter(|_| !view.stopped) };
@@ -227,7 +220,7 @@ pub(crate) fn as_running(view: &ClusterView) -> Cow<'_, ClusterView> {
 #[must_use]
 pub fn is_electing(view: &ClusterView) -> bool {
     let evidence = Evidence::of(view);
-    let is_in_time = match verdict_from_reports(view) {
+    let is_in_time = match verdict_from_reports(&evidence) {
         Verdict::Slow { .. } => true,
         // In a cluster that the console started, it knows all faults. It can therefore predict that
         // an election will succeed, even if writes have already stalled.
@@ -245,6 +238,19 @@ pub fn is_electing(view: &ClusterView) -> bool {
 }
 
 impl Evidence<'_> {
+    pub(super) fn verdict(&self) -> Verdict {
+        *self.verdict.get_or_init(|| {
+            // The nodes' timers restart with each leader, so take the duration from the outage. Only the
+            // nodes know the length of an outage that began before the session.
+            let began = self.view.history.outage_began().filter(|began| *began > ClusterTime::ZERO);
+            match (verdict_from_reports(self), began.map(|began| self.view.now.since(began))) {
+                (Verdict::Slow { .. }, Some(lasted)) => Verdict::Slow { lasted },
+                (Verdict::Stalled { lasted: Some(_) }, lasted @ Some(_)) => Verdict::Stalled { lasted },
+                (verdict, _) => verdict,
+            }
+        })
+    }
+
     /// Returns the leader if its state machine is so far behind that clients time out.
     pub(super) fn stalled_leader(&self) -> Option<&NodeView> {
         self.leader()

@@ -18,7 +18,8 @@ enum Nature {
 }
 
 struct Row {
-    name: &'static str,
+    /// The name in JSON output, if it is not that of the kind.
+    name: Option<&'static str>,
     kind: Kind,
     nature: Nature,
     looks: u8,
@@ -26,7 +27,7 @@ struct Row {
 }
 
 macro_rules! causes {
-    ($($(#[$doc:meta])* $cause:ident: $name:literal, $kind:ident, $nature:ident, $looks:literal, $text:literal;)*) => {
+    ($($(#[$doc:meta])* $cause:ident: $kind:ident $(as $name:literal)?, $nature:ident, $looks:literal, $text:literal;)*) => {
         /// A problem with a member.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         pub enum Cause {
@@ -39,97 +40,106 @@ macro_rules! causes {
 
             const fn row(self) -> Row {
                 match self {
-                    $(Self::$cause => Row { name: $name, kind: Kind::$kind, nature: Nature::$nature, looks: $looks, text: $text },)*
+                    $(Self::$cause => Row {
+                        name: [$(Some($name),)? None][0],
+                        kind: Kind::$kind,
+                        nature: Nature::$nature,
+                        looks: $looks,
+                        text: $text,
+                    },)*
                 }
             }
         }
     };
 }
 
-// Each row has the name in JSON output, the kind of finding, the nature, the number of looks that
-// must show it, and its words. Recordings store the variants, so add new ones only at the end.
+// Each row has the kind of finding, the nature, the number of looks that must show it, and its
+// words. Recordings store the variants, so add new ones only at the end.
 causes! {
     /// The certificate on the member's peer port has expired, or does not list the member's
     /// address.
-    PeerCertificate: "peer-certificate", PeerCertificate, Disabling, 1, "the peer certificate of {names} is not valid";
+    PeerCertificate: PeerCertificate, Disabling, 1, "the peer certificate of {names} is not valid";
     /// The member runs at a different address from the one in the member list.
-    PeerAddress: "peer-address", PeerAddress, Disabling, 1, "the member list has a wrong address for {names}";
+    PeerAddress: PeerAddress, Disabling, 1, "the member list has a wrong address for {names}";
     /// The member is running with its replicated storage (JetStream in NATS) turned off.
-    StorageOff: "storage-off", StorageOff, Disabling, 1, "{names} {is} running with storage turned off";
+    StorageOff: StorageOff, Disabling, 1, "{names} {is} running with storage turned off";
     /// The member responds, but does not run its replica of the Raft group.
-    ReplicaStopped: "replica-stopped", ReplicaStopped, Disabling, 1, "the replica on {names} is not running";
+    ReplicaStopped: ReplicaStopped, Disabling, 1, "the replica on {names} is not running";
     /// The member is near its configured storage limit.
-    StorageLimit: "storage-limit", StorageLimit, Disabling, 1, "{names} {is} at or near the storage limit";
+    StorageLimit: StorageLimit, Disabling, 1, "{names} {is} at or near the storage limit";
     /// The member cannot write its Raft log.
-    LogError: "log-error", LogError, Disabling, 1, "{names} cannot write the Raft log";
-    Sealed: "sealed", Sealed, Other, 1, "{names} {is} sealed";
+    LogError: LogError, Disabling, 1, "{names} cannot write the Raft log";
+    Sealed: Sealed, Other, 1, "{names} {is} sealed";
     /// The server has no data, and has not joined a cluster.
-    Uninitialized: "uninitialized", Uninitialized, Disabling, 1, "{names} {is} not initialized";
+    Uninitialized: Uninitialized, Disabling, 1, "{names} {is} not initialized";
     /// The server responds, but the cluster does not list it as a member.
-    NotMember: "not-member", NotMember, Disabling, 1, "{names} {has} been removed from the cluster";
+    NotMember: NotMember, Disabling, 1, "{names} {has} been removed from the cluster";
     /// The server does not respond, and the cluster does not list it as a member.
-    Dropped: "dropped", NotMember, Other, 1, "{names} {has} been removed from the cluster";
+    Dropped: NotMember as "dropped", Other, 1, "{names} {has} been removed from the cluster";
     /// The member's process runs, but does not serve clients.
-    NotReady: "not-ready", NotServing, Other, 1, "{names} {is} running but not serving clients";
-    Defragmenting: "defragmenting", Defragmenting, Other, 1, "{names} {is} defragmenting";
+    NotReady: NotServing as "not-ready", Other, 1, "{names} {is} running but not serving clients";
+    Defragmenting: Defragmenting, Other, 1, "{names} {is} defragmenting";
     /// The member aborts TLS handshakes with an internal error.
-    HandshakeError: "handshake-error", HandshakeError, Other, 1, "{names} cannot accept TLS connections";
-    FileDescriptors: "file-descriptors", FileDescriptors, Other, 1, "{names} {is} running out of file descriptors";
-    SlowCommits: "slow-commits", SlowDisk, Speed, 1, "the disk of {names} is slow";
-    SlowRequests: "slow-requests", SlowRequests, Secondary, 1, "requests are slow on {names}";
-    SlowNetwork: "slow-network", SlowNetwork, Speed, 1, "the network of {names} is slow";
-    SendFailures: "send-failures", SendFailures, Secondary, 1, "messages from {names} fail to be sent";
-    FailedProposals: "failed-proposals", FailedProposals, Secondary, 1, "proposals fail on {names}";
-    CatchingUp: "catching-up", CatchingUp, Other, 1, "{names} {is} catching up";
+    HandshakeError: HandshakeError, Other, 1, "{names} cannot accept TLS connections";
+    FileDescriptors: FileDescriptors, Other, 1, "{names} {is} running out of file descriptors";
+    SlowCommits: SlowDisk as "slow-commits", Speed, 1, "the disk of {names} is slow";
+    SlowRequests: SlowRequests, Secondary, 1, "requests are slow on {names}";
+    SlowNetwork: SlowNetwork, Speed, 1, "the network of {names} is slow";
+    SendFailures: SendFailures, Secondary, 1, "messages from {names} fail to be sent";
+    FailedProposals: FailedProposals, Secondary, 1, "proposals fail on {names}";
+    CatchingUp: CatchingUp, Other, 1, "{names} {is} catching up";
     /// The member is behind the leader and is not catching up.
-    Stuck: "stuck", Stuck, Secondary, 1, "{names} {is} behind and not advancing";
+    Stuck: Stuck, Secondary, 1, "{names} {is} behind and not advancing";
     /// The member fails the health check of its Raft system, such as etcd.
-    Unhealthy: "unhealthy", Unhealthy, Secondary, 2, "the health check of {names} fails";
+    Unhealthy: Unhealthy, Secondary, 2, "the health check of {names} fails";
     /// The address belongs to a proxy, so individual members cannot be reached through it.
-    Proxy: "proxy", Proxy, Other, 1, "a proxy responds at the address of {names}";
+    Proxy: Proxy, Other, 1, "a proxy responds at the address of {names}";
     /// The server responds, but is not configured to run Raft, or has shut Raft down.
-    NoRaft: "no-raft", NoRaft, Disabling, 1, "{names} {is} running without Raft";
+    NoRaft: NoRaft, Disabling, 1, "{names} {is} running without Raft";
     /// The member runs, but has no connection to the other members.
-    Disconnected: "disconnected", Disconnected, Disabling, 1, "{names} {is} running but not connected to the cluster";
+    Disconnected: Disconnected, Disabling, 1, "{names} {is} running but not connected to the cluster";
     /// The member passes its health check, but ordinary requests hang or fail.
-    RequestsFail: "requests-fail", RequestsFail, Other, 2, "requests to {names} hang or fail";
+    RequestsFail: RequestsFail, Other, 2, "requests to {names} hang or fail";
     /// The member's process gets too little CPU time, or pauses.
-    SlowProcess: "slow-process", SlowProcess, Speed, 1, "the process of {names} is starved of CPU, or pauses";
-    Restarts: "restarts", Restarts, Other, 1, "the process of {names} keeps restarting";
-    SlowDisk: "slow-disk", SlowDisk, Speed, 1, "the disk of {names} is slow";
-    DiskStalls: "disk-stalls", SlowDisk, Speed, 1, "the disk of {names} stalls now and then";
+    SlowProcess: SlowProcess, Speed, 1, "the process of {names} is starved of CPU, or pauses";
+    Restarts: Restarts, Other, 1, "the process of {names} keeps restarting";
+    SlowDisk: SlowDisk, Speed, 1, "the disk of {names} is slow";
+    DiskStalls: SlowDisk as "disk-stalls", Speed, 1, "the disk of {names} stalls now and then";
     /// The member's network loses packets, or delays them now and then.
-    LossyNetwork: "lossy-network", SlowNetwork, Speed, 1, "the network of {names} loses or delays packets";
+    LossyNetwork: SlowNetwork as "lossy-network", Speed, 1, "the network of {names} loses or delays packets";
     /// The member is slow under the load of its clients.
-    Overloaded: "overloaded", Overloaded, Speed, 1, "{names} {is} overloaded by clients";
+    Overloaded: Overloaded, Speed, 1, "{names} {is} overloaded by clients";
     /// The member's peers often wait for it, for an unknown reason.
-    Late: "late", Late, Secondary, 1, "{names} {is} often late or out of touch";
-    SlowWrites: "slow-writes", SlowWrites, Secondary, 1, "requests take long on {names}";
-    FailedRequests: "failed-requests", FailedRequests, Secondary, 1, "many requests fail on {names}";
+    Late: Late, Secondary, 1, "{names} {is} often late or out of touch";
+    SlowWrites: SlowWrites, Secondary, 1, "requests take long on {names}";
+    FailedRequests: FailedRequests, Secondary, 1, "many requests fail on {names}";
     /// A limit makes the member reject or drop clients.
-    Throttled: "throttled", Throttled, Note, 1, "{names} {is} turning clients away";
+    Throttled: Throttled, Note, 1, "{names} {is} turning clients away";
     /// Work piles up on the member.
-    Backlog: "backlog", Backlog, Note, 1, "work piles up on {names}";
-    Memory: "memory", Memory, Note, 1, "{names} {is} using far more memory than the others";
+    Backlog: Backlog, Note, 1, "work piles up on {names}";
+    Memory: Memory, Note, 1, "{names} {is} using far more memory than the others";
     /// The member's data will soon reach its limit.
-    Growth: "growth", Growth, Other, 1, "the data of {names} will soon reach its limit";
-    Clock: "clock", Clock, Other, 1, "the clock of {names} differs from the others";
-    Elections: "elections", Elections, Other, 1, "{names} {has} seen many elections";
+    Growth: Growth, Other, 1, "the data of {names} will soon reach its limit";
+    Clock: Clock, Other, 1, "the clock of {names} differs from the others";
+    Elections: Elections, Other, 1, "{names} {has} seen many elections";
     /// The member's replica lacks data that the others have.
-    MissingData: "missing-data", MissingData, Other, 1, "the replica on {names} lacks messages";
+    MissingData: MissingData, Other, 1, "the replica on {names} lacks messages";
     /// Another server responds with the member's ID.
-    SharedId: "shared-id", SharedId, Disabling, 2, "another server has the id of {names}";
+    SharedId: SharedId, Disabling, 2, "another server has the id of {names}";
     /// Requests have failed, which their clients or a past outage may have caused.
-    SomeFailures: "failed-requests", FailedRequests, Note, 1, "some requests have failed on {names}";
-    ConnectionLimit: "throttled", Throttled, Other, 1, "{names} {is} at or near the limit of connections";
-    ReadsFail: "reads-fail", ReadsFail, Secondary, 2, "reads that need the leader fail through {names}";
-    FallingBehind: "falling-behind", FallingBehind, Other, 1, "{names} {is} falling further behind";
-    CredentialRejected: "credential-rejected", Access, Other, 1, "{names} {is} rejecting the token or password of this console";
+    SomeFailures: FailedRequests, Note, 1, "some requests have failed on {names}";
+    ConnectionLimit: Throttled, Other, 1, "{names} {is} at or near the limit of connections";
+    ReadsFail: ReadsFail, Secondary, 2, "reads that need the leader fail through {names}";
+    FallingBehind: FallingBehind, Other, 1, "{names} {is} falling further behind";
+    CredentialRejected: Access as "credential-rejected", Other, 1, "{names} {is} rejecting the token or password of this console";
 }
 
 impl Cause {
     pub(crate) const fn name(self) -> &'static str {
-        self.row().name
+        match self.row().name {
+            Some(name) => name,
+            None => self.kind().name(),
+        }
     }
 
     pub(crate) const fn kind(self) -> Kind {

@@ -22,7 +22,7 @@ use crate::insight::trends::Trends;
 use crate::insight::{self, HistoryTracker, Reason};
 use crate::model::grammar::Grammar;
 use crate::model::{
-    Capabilities, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, NodeView, Observation, Supported, Topic,
+    Capabilities, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, NodeView, Observation, Supported,
 };
 use crate::raft::{Event, EventKind};
 use crate::recording::{Record, RecordedLayout, Recording, TimedRecord};
@@ -109,7 +109,7 @@ impl Replay {
         let count = recording.blocks.len();
         let block = replay(0..0).block;
         let view = replay(block.saturating_sub(NEARBY_BLOCKS)..count.min(block + NEARBY_BLOCKS + 1)).view();
-        let reason = insight::diagnose_topic(&insight::as_running(&view), Topic::Writes).reason;
+        let reason = insight::diagnose(&insight::as_running(&view), None).reason;
         let is_healthy = matches!(reason, Reason::Healthy { problems, .. } if problems.is_empty());
         if view.history.recorded.is_some() || is_healthy { view } else { replay(0..count).view() }
     }

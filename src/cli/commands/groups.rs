@@ -36,7 +36,7 @@ pub async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let observation = arguments.observer().observe(&session, groups).await;
-    let findings = observation.assess().findings;
+    let findings = observation.diagnose().findings;
     let list = observation.groups.ok_or_else(single_group_error)?.map_err(UnreachableError)?;
     let document = || serde_json::json!({"version": VERSION, "groups": list.groups(), "findings": FindingDocument::list(&findings)});
     match arguments.output.output {

@@ -6,8 +6,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::waiting::Waiting;
-use crate::insight::{self, Assessment, Finding, Kind, Severity, Verdict};
+use crate::insight::{self, Diagnosis, Finding, Kind, Severity, Verdict};
 use crate::model::confirmation::Confirmation;
+use crate::model::kind::Trait;
 use crate::model::timing::{CHECK_WATCH, FIRST_LOOK, FIRST_LOOK_EXTRA, SECOND_LOOK, WHY_WATCH};
 use crate::model::{Cause, ClusterView, Limits};
 use crate::session::Session;
@@ -36,8 +37,8 @@ impl Observation {
     }
 
     #[must_use]
-    pub fn assess(&self) -> Assessment {
-        insight::assess(&self.view, self.groups.as_ref())
+    pub fn diagnose(&self) -> Diagnosis {
+        insight::diagnose(&self.view, self.groups.as_ref())
     }
 }
 
@@ -94,9 +95,9 @@ impl Observer {
         loop {
             confirmation.look(view.watched());
             // The longer a command watches, the more likely it catches a member in a passing state.
-            let findings = Observation::of(&view, self.limits).assess().findings;
+            let findings = Observation::of(&view, self.limits).diagnose().findings;
             for finding in findings.iter().filter(|finding| is_cause(finding, &view)) {
-                let is_passing = has_waited && finding.kind.may_be_passing();
+                let is_passing = has_waited && finding.kind.is(Trait::Passing);
                 if confirmation.confirms(finding.kind, if is_passing { SECOND_LOOK } else { ClusterDuration::ZERO }) {
                     // What is still in doubt may be the better explanation.
                     return if has_waited && !view.doubts.is_empty() {

@@ -157,17 +157,17 @@ async fn diagnose(endpoints: &Endpoints) -> Option<(Vec<Finding>, Concerns)> {
     let options = SessionOptions { fail_fast: true, ..SessionOptions::default() };
     let (session, _guard) = connect(endpoints, Access::Viewer, options).await.ok()?;
     let observation = Observer::new(endpoints.timeout_or_default(), Limits::default()).observe(&session, None).await;
-    let assessment = observation.assess();
+    let diagnosis = observation.diagnose();
     let mut concerns = Concerns::new();
     for node in &observation.view.nodes {
         let Some(label) = &node.label else { continue };
-        if assessment.impairs(node.id) {
+        if diagnosis.impairs(node.id) {
             concerns.insert(label.native_id.clone(), Concern::Impaired);
-        } else if assessment.all().any(|finding| finding.members().contains(&node.id)) {
+        } else if diagnosis.all().any(|finding| finding.members().contains(&node.id)) {
             concerns.insert(label.native_id.clone(), Concern::AtRisk);
         }
     }
-    Some((assessment.findings, concerns))
+    Some((diagnosis.findings, concerns))
 }
 
 /// Plans an operation, and runs its steps until one fails. A dry run only prints the plan.

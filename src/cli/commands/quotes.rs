@@ -6,8 +6,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use crate::engine::LogListener;
-use crate::insight::{Answer, Finding, Kind, Severity, Subject};
+use crate::insight::{Diagnosis, Finding, Severity, Subject};
 use crate::logs::main_complaints;
+use crate::model::kind::Trait;
 use crate::model::{ClusterView, NodeView};
 use crate::util::text::{list_with_and, safe};
 use crate::util::units::counted;
@@ -33,17 +34,14 @@ impl Server {
 
 /// Returns the servers that the faults concern, and the leader, which logs what it cannot reach.
 /// Without a leader, any member may know why.
-fn witnesses(view: &ClusterView, answer: &Answer) -> Vec<Server> {
+fn witnesses(view: &ClusterView, diagnosis: &Diagnosis) -> Vec<Server> {
     // A slow resource was measured, and the log would only repeat that.
-    let is_measured = answer
-        .findings
-        .first()
-        .is_some_and(|it| matches!(it.kind, Kind::SlowDisk | Kind::SlowProcess | Kind::SlowNetwork));
-    if is_measured || answer.findings.iter().all(Finding::is_note) {
+    let is_measured = diagnosis.findings.first().is_some_and(|it| it.kind.is(Trait::Timed));
+    if is_measured || diagnosis.findings.iter().all(Finding::is_note) {
         return Vec::new();
     }
     let faults: Vec<_> =
-        answer.findings.iter().filter(|it| it.kind.impairs() || it.severity == Severity::Critical).collect();
+        diagnosis.findings.iter().filter(|it| it.kind.impairs() || it.severity == Severity::Critical).collect();
     if faults.is_empty() {
         return Vec::new();
     }
@@ -74,10 +72,10 @@ fn witnesses(view: &ClusterView, answer: &Answer) -> Vec<Server> {
 pub(super) async fn listen(
     open: &(dyn Fn() -> Option<LogListener> + Sync),
     view: &ClusterView,
-    answer: &Answer,
+    diagnosis: &Diagnosis,
     err: &mut dyn Write,
 ) -> Vec<String> {
-    let servers = witnesses(view, answer);
+    let servers = witnesses(view, diagnosis);
     if servers.is_empty() {
         return Vec::new();
     }

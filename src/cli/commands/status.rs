@@ -13,7 +13,7 @@ use crate::cli::thresholds::LimitArguments;
 use crate::insight::report::coverage;
 use crate::insight::report::status::StatusDocument;
 use crate::insight::report::table::{LastColumns, table_with, wrap};
-use crate::insight::{self, Assessment};
+use crate::insight::{self, Diagnosis};
 use crate::model::ClusterView;
 use crate::session::Session;
 use crate::session::handle::is_reached;
@@ -49,7 +49,7 @@ pub async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let observation = arguments.observer().observe(&session, groups).await;
-    write(&observation.view, &observation.assess(), arguments.output.output, out)?;
+    write(&observation.view, &observation.diagnose(), arguments.output.output, out)?;
     if !is_reached(&observation.view) {
         return Err(UnreachableError::timed_out(&observation.view).into());
     }
@@ -58,16 +58,16 @@ pub async fn run(
 
 /// Prints a cluster view in the given output format.
 pub(crate) fn write_status(view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
-    write(view, &insight::assess(view, None), output, out)
+    write(view, &insight::diagnose(view, None), output, out)
 }
 
-fn write(view: &ClusterView, assessment: &Assessment, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
-    let document = || StatusDocument::for_command(view, assessment);
+fn write(view: &ClusterView, diagnosis: &Diagnosis, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
+    let document = || StatusDocument::for_command(view, diagnosis);
     match output {
         Output::Table => {
             let form = LineFormat::text_for_locale();
-            let mut lines = table_with(view, assessment, LastColumns::Delays);
-            lines.extend(coverage::lines(view, &assessment.findings).iter().flat_map(|line| wrap("  ", line)));
+            let mut lines = table_with(view, diagnosis, LastColumns::Delays);
+            lines.extend(coverage::lines(view, &diagnosis.findings).iter().flat_map(|line| wrap("  ", line)));
             lines.iter().try_for_each(|line| writeln!(out, "{}", form.transliterate(line)))?;
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document())?)?,

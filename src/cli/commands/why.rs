@@ -12,11 +12,11 @@ use crate::cli::lines::LineFormat;
 use crate::cli::thresholds::LimitArguments;
 use crate::engine::LogListener;
 use crate::insight::report::why::WhyDocument;
-use crate::insight::{self, Answer, NoService, Severity};
+use crate::insight::{self, NoService, Severity};
 use crate::model::grammar::{self, GrammarError};
 use crate::model::narrate::safe;
 use crate::model::timing::WHY_WATCH;
-use crate::model::{ClusterView, Operation, Topic, VerdictKind};
+use crate::model::{ClusterView, Operation, Topic};
 use crate::raft::format_node_ids;
 use crate::session::Session;
 use crate::session::handle::is_reached;
@@ -89,13 +89,14 @@ pub async fn run(
         }
         (Err(error), _) => return Err(error.into()),
     };
-    let mut answer = insight::answer(&view, groups.as_ref(), topic);
-    answer.evidence.extend(quotes::listen(log, &view, &answer, err).await);
-    let exists = answer.reason.refusal().is_none();
+    let diagnosis = insight::diagnose(&view, groups.as_ref()).about(&view, topic);
+    let mut document = WhyDocument::new(&view, groups.as_ref(), topic, &diagnosis);
+    document.evidence.extend(quotes::listen(log, &view, &diagnosis, err).await);
+    let exists = diagnosis.reason.refusal().is_none();
     if exists || arguments.output.output != Output::Table {
-        print(&answer, &WhyDocument::new(&view, topic, &answer), arguments.output.output, out)?;
+        print(&document, arguments.output.output, out)?;
     } else {
-        writeln!(err, "{}", LineFormat::text_for_locale().transliterate(&answer.message()))?;
+        writeln!(err, "{}", LineFormat::text_for_locale().transliterate(&document.message()))?;
     }
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out(&view).into());
@@ -105,19 +106,16 @@ pub async fn run(
 
 /// Prints the explanation for a cluster in which no listed server serves.
 pub fn explain_outage(outage: &NoService, arguments: &WhyArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let answer = outage.answer();
-    let is_known = answer.findings.iter().all(|finding| finding.severity == Severity::Critical);
-    let verdict = if is_known { VerdictKind::Stalled } else { VerdictKind::Unknown };
-    let document = WhyDocument::new(&ClusterView::default(), Topic::Writes, &answer).with_verdict(verdict);
-    print(&answer, &document, arguments.output.output, out)?;
-    Ok(if is_known { Exit::Success } else { Exit::Unreachable })
+    let diagnosis = outage.diagnose(None);
+    print(&WhyDocument::brief(&ClusterView::default(), Topic::Writes, &diagnosis), arguments.output.output, out)?;
+    Ok(if diagnosis.severity() == Some(Severity::Critical) { Exit::Success } else { Exit::Unreachable })
 }
 
-fn print(answer: &Answer, document: &WhyDocument, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
+fn print(document: &WhyDocument, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
     match output {
         Output::Table => {
             let form = LineFormat::text_for_locale();
-            answer.lines().iter().try_for_each(|line| writeln!(out, "{}", form.transliterate(line)))?;
+            document.lines().iter().try_for_each(|line| writeln!(out, "{}", form.transliterate(line)))?;
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(document)?)?,
         Output::Jsonl => writeln!(out, "{}", serde_json::to_string(document)?)?,

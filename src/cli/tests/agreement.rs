@@ -181,7 +181,7 @@ fn check_pages(console: &Console) {
     }
     if let Some(for_us) = status["verdict_us"].as_u64() {
         let stopped = format!("stopped {}", duration(for_us));
-        assert_has(&insight::diagnose_topic(&view, Topic::Outage).message(), &stopped);
+        assert_has(&insight::diagnose(&view, None).about(&view, Topic::Outage).message(), &stopped);
         assert_has(&console.page("gt"), &format!("waited {}", duration(for_us)));
         if !insight::is_electing(&view) {
             assert_has(&console.page("").to_lowercase(), &format!("writes {} {}", verdict.name(), age(for_us)));
@@ -191,7 +191,7 @@ fn check_pages(console: &Console) {
     let links = console.page("gk");
     let ids = || (1..=NODES).map(NodeId);
     for (from, to) in ids().flat_map(|from| ids().map(move |to| (from, to))).filter(|(from, to)| from != to) {
-        let why = insight::diagnose_topic(&view, Topic::Link { from, to }).message();
+        let why = insight::diagnose(&view, None).about(&view, Topic::Link { from, to }).message();
         let shown = [links.contains(&format!("{from}→{to}  cut")), why.contains("is cut")];
         assert_eq!(shown, [view.is_cut(from, to); 2], "{from} to {to}: {why}\n{links}");
     }
@@ -230,7 +230,7 @@ fn check_exports(recording: &Recording) -> Vec<ClusterDuration> {
                 let began = time.saturating_sub(outage.duration);
                 outages.push((began, time));
                 replay.seek(parse_position(&at).unwrap());
-                let why = insight::diagnose_topic(&replay.view(), Topic::Outage).message();
+                let why = insight::diagnose(&replay.view(), None).about(&replay.view(), Topic::Outage).message();
                 let cause = why.strip_prefix(&format!("writes stopped {outage}: ")).expect(&why);
                 assert!(cause.contains(" down") || cause.contains(" cut"), "{cause}");
                 assert_has(&report.replace('\\', ""), &format!("| {} | {outage} | {cause} |", clock(began)));

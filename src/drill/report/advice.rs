@@ -127,7 +127,7 @@ fn link_advice(before: &ClusterView, timeout: Duration) -> Vec<Advice> {
 
 fn maintenance_advice(before: &ClusterView) -> Vec<Advice> {
     let mut found = Vec::new();
-    for finding in insight::assess(before, None).findings {
+    for finding in insight::diagnose(before, None).findings {
         match finding.kind {
             Kind::Clock => found.push(advice("wrong-clock", finding.text, finding.next_step.text)),
             Kind::Certificate => {

@@ -112,8 +112,8 @@ fn is_in_sync(view: &ClusterView, leader: &NodeView, node: &NodeView) -> bool {
 
 /// Returns the keyword for the reason that `node` is blocked.
 fn block_reason(view: &ClusterView, node: NodeId) -> &'static str {
-    let explanation = insight::diagnose_topic(view, Topic::Node(Target::Node(node)));
-    let mut missing = explanation.reason.problems().iter();
+    let diagnosis = insight::diagnose(view, None).about(view, Topic::Node(Target::Node(node)));
+    let mut missing = diagnosis.reason.problems().iter();
     match missing.find(|(held, _)| *held == node).map(|(_, hold)| hold) {
         None => "nothing",
         Some(NodeProblem::Cut { from, .. }) if *from == node => "cut-from-it",

@@ -8,7 +8,6 @@ pub(super) mod score;
 
 use std::time::Duration;
 
-use super::diagnose::explain;
 use super::evidence::{Evidence, Presence};
 use crate::model::TICK;
 use crate::model::hindrance::Hindrance;
@@ -123,7 +122,8 @@ fn remedy(view: &ClusterView, operation: &Operation, writes: ExpectedWrites) -> 
     if impact::is_fault(operation) {
         return Some(impact::undo(operation));
     }
-    explain(view).filter(|_| writes == ExpectedWrites::Stop).and_then(|explanation| explanation.remedy)
+    let evidence = Evidence::of(view);
+    if writes == ExpectedWrites::Stop && !evidence.verdict().is_healthy() { evidence.remedy_for_writes() } else { None }
 }
 
 /// Returns the voters that can receive a leadership transfer.

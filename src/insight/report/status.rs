@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::coverage::CoverageDocument;
 use super::finding::FindingDocument;
 use super::{Number, VERSION};
-use crate::insight::{self, Assessment, Verdict};
+use crate::insight::{self, Diagnosis, Verdict};
 use crate::model::narrate::safe;
 use crate::model::{
     ActiveFault, Alarm, ClusterView, ConnectFailure, Dropped, FollowerProgress, Hosting, Metrics, NativeReport,
@@ -257,23 +257,23 @@ struct PeerReport {
 impl StatusDocument {
     #[must_use]
     pub fn of(view: &ClusterView) -> Self {
-        Self::with(view, &insight::assess(view, None))
+        Self::with(view, &insight::diagnose(view, None))
     }
 
-    pub(crate) fn with(view: &ClusterView, assessment: &Assessment) -> Self {
+    pub(crate) fn with(view: &ClusterView, diagnosis: &Diagnosis) -> Self {
         Self {
             version: VERSION,
-            findings: FindingDocument::list(&assessment.findings),
+            findings: FindingDocument::list(&diagnosis.findings),
             coverage: None,
-            cluster: ClusterStatus::of(view),
+            cluster: ClusterStatus::of(view, diagnosis),
             faults: view.faults.iter().map(|fault| safe(&fault.text)).collect(),
             nodes: view.nodes.iter().map(|node| NodeStatus::of(view, node)).collect(),
         }
     }
 
     /// Builds the output of `raft-tui status`, which also says what it covers.
-    pub(crate) fn for_command(view: &ClusterView, assessment: &Assessment) -> Self {
-        Self { coverage: CoverageDocument::of(view), ..Self::with(view, assessment) }
+    pub(crate) fn for_command(view: &ClusterView, diagnosis: &Diagnosis) -> Self {
+        Self { coverage: CoverageDocument::of(view), ..Self::with(view, diagnosis) }
     }
 }
 
@@ -292,11 +292,11 @@ pub(super) fn run_state_reason(run_state: &RunState) -> Option<String> {
 }
 
 impl ClusterStatus {
-    fn of(view: &ClusterView) -> Self {
+    fn of(view: &ClusterView, diagnosis: &Diagnosis) -> Self {
         let leaders = view.self_declared_leaders();
         let leader = view.known_leader();
         let session = &view.session;
-        let verdict = insight::verdict(view);
+        let verdict = diagnosis.verdict;
         let log_version = view.leader().and_then(NodeView::status).map(|status| status.log_version);
         Self {
             name: safe(&view.name),
@@ -326,7 +326,7 @@ impl ClusterStatus {
                 Verdict::Idle => Some(0.0),
                 Verdict::Unknown { .. } | Verdict::Stalled { .. } | Verdict::Slow { .. } => None,
             },
-            writes: insight::explain(view).map(|explanation| explanation.message()),
+            writes: (!verdict.is_healthy()).then(|| diagnosis.message()),
             mode: session.mode.name(),
             mode_left_us: match session.mode {
                 SessionMode::Armed { remaining, .. } => Some(Number::micros(remaining)),

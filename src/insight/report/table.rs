@@ -6,7 +6,7 @@
 use super::status::run_state_reason;
 use crate::insight::maintenance::missing_sources;
 use crate::insight::text::summary_with;
-use crate::insight::{self, Assessment, Finding, Kind, Presence, presence};
+use crate::insight::{self, Diagnosis, Finding, Kind, Presence, presence};
 use crate::model::narrate::safe;
 use crate::model::{ActiveFault, ClusterView, Hosting, NodeView, SafetyVerdict, SessionMode};
 use crate::util::text::{clip, width};
@@ -49,12 +49,12 @@ impl LastColumns {
 /// Returns the lines of the status table: the findings, a summary, one row per node, and notes.
 #[must_use]
 pub fn table(view: &ClusterView) -> Vec<String> {
-    table_with(view, &insight::assess(view, None), LastColumns::Delays)
+    table_with(view, &insight::diagnose(view, None), LastColumns::Delays)
 }
 
 /// Like [`table`], with findings that may include those of other Raft groups.
-pub(crate) fn table_with(view: &ClusterView, assessment: &Assessment, last: LastColumns) -> Vec<String> {
-    let findings = &assessment.findings;
+pub(crate) fn table_with(view: &ClusterView, diagnosis: &Diagnosis, last: LastColumns) -> Vec<String> {
+    let findings = &diagnosis.findings;
     let mut lines = Vec::new();
     for finding in findings {
         lines.extend(wrap("", &finding.with_label()));

@@ -1,10 +1,10 @@
 //! Reports the alarms that no other rule interprets. Their texts come from the nodes.
 
-use crate::insight::diagnose::integrity::SPLIT_STEP;
-use crate::insight::diagnose::next_step::{NextStep, duplicate_step};
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Subject};
 use crate::insight::kind::Kind;
+use crate::insight::reasons::integrity::SPLIT_STEP;
+use crate::insight::reasons::next_step::{NextStep, duplicate_step};
 use crate::model::{Alarm, AlarmKind, Repair};
 use crate::raft::NodeId;
 

@@ -1,12 +1,12 @@
 //! Finds the problems of the cluster as a whole: its elections, versions and membership.
 
 use crate::insight::describe_membership;
-use crate::insight::diagnose::elections::flapping;
-use crate::insight::diagnose::integrity::endpoints_disagree;
-use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::evidence::{Evidence, Presence};
 use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::Kind;
+use crate::insight::reasons::elections::flapping;
+use crate::insight::reasons::integrity::endpoints_disagree;
+use crate::insight::reasons::next_step::NextStep;
 use crate::model::Repair;
 use crate::model::coverage::Repeats;
 use crate::model::timing::SECOND_LOOK;

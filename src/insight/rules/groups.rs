@@ -1,18 +1,18 @@
 //! Adds what the survey of all Raft groups has found to the findings of the session's own group.
 
-use crate::insight::diagnose::diagnose_topic;
-use crate::insight::diagnose::next_step::{NextStep, pod_step};
-use crate::insight::diagnose::procedures::argument;
-use crate::insight::diagnose::reason::NodeProblem;
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject, describe_groups};
 use crate::insight::group_list::{GroupList, LedGroup, SurveyResult};
-use crate::insight::kind::Kind;
-use crate::model::{ClusterView, Repair, Topic};
+use crate::insight::kind::{Kind, Trait};
+use crate::insight::reasons::next_step::{NextStep, pod_step};
+use crate::insight::reasons::procedures::argument;
+use crate::insight::reasons::reason::NodeProblem;
+use crate::model::{ClusterView, Repair};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::text::safe;
 
-pub(in crate::insight) fn add(found: &mut Vec<Finding>, view: &ClusterView, groups: &SurveyResult) {
+pub(in crate::insight) fn add(found: &mut Vec<Finding>, evidence: &Evidence<'_>, groups: &SurveyResult) {
+    let view = evidence.view;
     let list = match groups {
         Ok(list) => list,
         Err(error) => {
@@ -27,7 +27,7 @@ pub(in crate::insight) fn add(found: &mut Vec<Finding>, view: &ClusterView, grou
         let mut finding = with_session_ids(finding.clone(), list, view);
         // The session knows better why a server does not respond.
         if let (Kind::Unreachable, Some((node, problem))) = (finding.kind, finding.problems.first()) {
-            finding.resource = Evidence::of(view).resource_of(*node, problem);
+            finding.resource = evidence.resource_of(*node, problem);
         }
         add_pods(&mut finding, view);
         let own = found.iter_mut().find(|own| (own.kind, &own.subjects) == (finding.kind, &finding.subjects));
@@ -35,7 +35,7 @@ pub(in crate::insight) fn add(found: &mut Vec<Finding>, view: &ClusterView, grou
             // The session has watched for longer, so its words and evidence are better.
             Some(own) if own.kind == Kind::WritesStalled => {
                 let name = if view.name.is_empty() { "the default group" } else { &view.name };
-                let reason = diagnose_topic(view, Topic::Writes).reason;
+                let reason = evidence.reason();
                 own.text =
                     safe(&format!("writes are stalled in {}; in {name}, {reason}", describe_groups(&finding.groups)));
                 own.groups = finding.groups;
@@ -117,10 +117,7 @@ fn with_session_ids(mut finding: Finding, list: &GroupList, view: &ClusterView) 
 
 /// What only one server holds is in no Raft group, so the survey cannot see that it is offline.
 fn unreplicated(found: &[Finding], list: &GroupList) -> Option<Finding> {
-    let is_offline = |finding: &&Finding| {
-        matches!(finding.kind, Kind::Down | Kind::Unreachable | Kind::StorageOff | Kind::NoRaft | Kind::Disconnected)
-    };
-    let mut servers: Vec<_> = found.iter().filter(is_offline).flat_map(Finding::members).collect();
+    let mut servers: Vec<_> = found.iter().filter(|it| it.kind.is(Trait::Offline)).flat_map(Finding::members).collect();
     servers.sort_unstable();
     servers.dedup();
     let subject = Subject::Member(*servers.first()?);

@@ -1,10 +1,10 @@
 //! Finds data at risk: violations of Raft's safety, different data, and second clusters.
 
-use crate::insight::diagnose::integrity::{SPLIT_STEP, endpoints_disagree};
-use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Severity, Subject};
 use crate::insight::kind::Kind;
+use crate::insight::reasons::integrity::{SPLIT_STEP, endpoints_disagree};
+use crate::insight::reasons::next_step::NextStep;
 use crate::model::timing::SECOND_LOOK;
 use crate::model::{AlarmKind, ClusterView, SafetyVerdict};
 use crate::util::units::counted;
@@ -31,7 +31,7 @@ pub(super) fn safety(evidence: &Evidence<'_>) -> Vec<Finding> {
 /// Finds the members that have lost committed entries. That is critical unless the leader has them.
 ///
 /// A server reads its two indices one after the other, so a second look must confirm this.
-pub(in crate::insight) fn lost_entries(evidence: &Evidence<'_>) -> Vec<Finding> {
+pub(super) fn lost_entries(evidence: &Evidence<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in &evidence.view.nodes {
         let Some((last, commit)) = evidence.lost_entries(node) else { continue };

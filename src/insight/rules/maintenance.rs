@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
-use crate::insight::diagnose::next_step::NextStep;
 use crate::insight::evidence::Evidence;
 use crate::insight::finding::{Finding, Subject};
 use crate::insight::kind::Kind;
 use crate::insight::maintenance::{
     certificate_days, clock_offset_us, describe_database, is_fragmented, is_nearly_full,
 };
+use crate::insight::reasons::next_step::NextStep;
 use crate::model::{AlarmKind, ConnectFailure, NodeView, Repair};
 use crate::util::units::{duration, size};
 

@@ -1,21 +1,21 @@
 //! Finds the members that do not take part in Raft as they should.
 
 use super::problems::finding;
-use crate::insight::diagnose::next_step::NextStep;
-use crate::insight::diagnose::reason::NodeProblem;
 use crate::insight::evidence::{Evidence, Presence, is_up_by_peers};
 use crate::insight::finding::{Finding, Severity, Subject};
-use crate::insight::kind::Kind;
+use crate::insight::kind::{Kind, Resource};
 use crate::insight::maintenance::time_unseen;
+use crate::insight::reasons::next_step::NextStep;
+use crate::insight::reasons::reason::NodeProblem;
 use crate::model::timing::{FINDING_LEADER, SECOND_LOOK};
-use crate::model::{Bounds, ConnectFailure, NodeView, RunState};
+use crate::model::{Bounds, Cause, ConnectFailure, NodeView, RunState};
 use crate::util::time::ClusterDuration;
 use crate::util::units::age;
 
 /// The least time that a member gets to learn of a new leader.
 const NEW_LEADER_WAIT: ClusterDuration = ClusterDuration::from_secs(1);
 
-pub(in crate::insight) fn problems(evidence: &Evidence<'_>) -> Vec<Finding> {
+pub(super) fn problems(evidence: &Evidence<'_>) -> Vec<Finding> {
     let mut problems = evidence.raft_problems();
     for node in &evidence.view.nodes {
         if !evidence.is_in_other_cluster(node.id) {
@@ -30,6 +30,17 @@ pub(in crate::insight) fn problems(evidence: &Evidence<'_>) -> Vec<Finding> {
     // The rules about integrity report these.
     problems.retain(|(_, problem)| !matches!(problem, NodeProblem::Diverged | NodeProblem::OtherCluster));
     problems.iter().map(|(node, problem)| finding(evidence, *node, problem)).collect()
+}
+
+/// A replica that is stopped for a reason of its own sends nothing, but its links are not at fault.
+pub(super) fn problems_of_replicas(evidence: &Evidence<'_>) -> Vec<Finding> {
+    let disabled = evidence.reported_problems(Cause::can_disable);
+    let mut found = problems(evidence);
+    found.retain(|finding| {
+        finding.resource != Some(Resource::Network)
+            || disabled.iter().all(|(node, _)| !finding.members().contains(node))
+    });
+    found
 }
 
 /// Returns a problem that also shows on a learner, or without a leader.
@@ -59,7 +70,7 @@ pub(super) fn hidden_from_console(evidence: &Evidence<'_>) -> Vec<Finding> {
 }
 
 /// Finds the running members that do not follow the newest leader. They add no fault tolerance.
-pub(in crate::insight) fn leaders(evidence: &Evidence<'_>) -> Vec<Finding> {
+pub(super) fn leaders(evidence: &Evidence<'_>) -> Vec<Finding> {
     let Some(leader) = evidence.view.leader() else { return Vec::new() };
     let mut found = Vec::new();
     for node in &evidence.view.nodes {
@@ -112,7 +123,7 @@ fn exceeded<T: Copy + Ord>(bounds: Bounds<T>, value: T) -> Option<Severity> {
 }
 
 /// Compares each member's lag with the user's thresholds.
-pub(in crate::insight) fn lag(evidence: &Evidence<'_>) -> Vec<Finding> {
+pub(super) fn lag(evidence: &Evidence<'_>) -> Vec<Finding> {
     let view = evidence.view;
     let mut found = Vec::new();
     if !view.limits.lag.is_given() {

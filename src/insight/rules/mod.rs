@@ -1,47 +1,61 @@
 //! The rules. Each looks at the evidence, and returns what it finds, with the words and the next
-//! step. A rule does not ask whether another one explains its finding: `assess` does that.
+//! step. A rule does not ask whether another one explains its finding: `diagnose` does that.
 
 mod alarms;
 mod cluster;
 pub(super) mod groups;
-pub(super) mod integrity;
+mod integrity;
 mod maintenance;
-pub(super) mod members;
+mod members;
 mod problems;
-pub(super) mod writes;
+mod writes;
 
 use super::evidence::Evidence;
 use super::finding::Finding;
-pub(super) use problems::{has_just_found_leader, kind_of, subject_of};
 
-const RULES: &[fn(&Evidence<'_>) -> Vec<Finding>] = &[
-    integrity::safety,
-    integrity::lost_entries,
-    integrity::other_clusters,
-    integrity::split,
-    writes::verdict,
-    writes::route,
-    members::problems,
-    members::hidden_from_console,
-    members::leaders,
-    members::lag,
-    members::last_seen,
-    alarms::of_nodes,
-    alarms::of_endpoints,
-    maintenance::certificates,
-    maintenance::disk_space,
-    maintenance::databases,
-    maintenance::clocks,
-    cluster::elections,
-    cluster::versions,
-    cluster::voters,
-    cluster::member_count,
+/// What a rule is run on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Scope {
+    /// The group that the session watches, with its servers.
+    Session,
+    /// One reading of any of a cluster's many Raft groups.
+    Survey,
+    Both,
+}
+
+type Rule = fn(&Evidence<'_>) -> Vec<Finding>;
+
+const RULES: &[(Rule, Scope)] = &[
+    (integrity::safety, Scope::Session),
+    (integrity::lost_entries, Scope::Both),
+    (integrity::other_clusters, Scope::Session),
+    (integrity::split, Scope::Session),
+    (writes::verdict, Scope::Session),
+    (writes::stalled_group, Scope::Survey),
+    (writes::route, Scope::Session),
+    (members::problems, Scope::Session),
+    (members::problems_of_replicas, Scope::Survey),
+    (members::hidden_from_console, Scope::Session),
+    (members::leaders, Scope::Both),
+    (members::lag, Scope::Both),
+    (members::last_seen, Scope::Session),
+    (alarms::of_nodes, Scope::Session),
+    (alarms::of_endpoints, Scope::Session),
+    (maintenance::certificates, Scope::Session),
+    (maintenance::disk_space, Scope::Session),
+    (maintenance::databases, Scope::Session),
+    (maintenance::clocks, Scope::Session),
+    (cluster::elections, Scope::Session),
+    (cluster::versions, Scope::Session),
+    (cluster::voters, Scope::Session),
+    (cluster::member_count, Scope::Session),
 ];
 
-pub(super) fn run(evidence: &Evidence<'_>) -> Vec<Finding> {
+pub(super) fn run(evidence: &Evidence<'_>, scope: Scope) -> Vec<Finding> {
     // A console that is locked out has only old reports, which say nothing about the present.
     if let Some(finding) = writes::lockout(evidence) {
         return vec![finding];
     }
-    RULES.iter().flat_map(|rule| rule(evidence)).collect()
+    let rules = RULES.iter().filter(|(_, its_scope)| [scope, Scope::Both].contains(its_scope));
+    rules.flat_map(|(rule, _)| rule(evidence)).collect()
 }

@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use crate::insight::diagnose::next_step::NextStep;
-use crate::insight::diagnose::reason::NodeProblem;
 use crate::insight::evidence::Evidence;
-use crate::insight::finding::{Finding, Severity, Subject};
+use crate::insight::finding::{Finding, Severity};
 use crate::insight::kind::{Kind, Resource};
+use crate::insight::reasons::next_step::NextStep;
+use crate::insight::reasons::reason::NodeProblem;
 use crate::insight::text::reason::describe_problems;
 use crate::model::HaltCause;
 use crate::model::hindrance::Hindrance;
@@ -16,7 +16,7 @@ use crate::raft::NodeId;
 use crate::util::time::ClusterDuration;
 
 pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -> Finding {
-    let kind = kind_of(problem);
+    let kind = problem.kind();
     let problems = vec![(node, problem.clone())];
     // While members hold different data, the usual advice for an absent one could destroy the only
     // good copy.
@@ -41,7 +41,7 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
     {
         let _ = write!(text, " by an injected fault ({})", fault.text);
     }
-    let mut finding = Finding::new(kind, subject_of(node, problem), text, step)
+    let mut finding = Finding::new(kind, problem.subject(node), text, step)
         .with_evidence(evidence.evidence_of(node, problem))
         .confirmed_after(confirm_after(evidence, node, problem));
     finding.resource = evidence.resource_of(node, problem);
@@ -83,7 +83,7 @@ fn confirm_after(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -
         | NodeProblem::NotServing
         | NodeProblem::Reported(Cause::Stuck)
         | NodeProblem::DiskStuck { .. } => {
-            subject_of(node, problem).members().iter().any(|member| has_just_found_leader(evidence, *member))
+            problem.subject(node).members().iter().any(|member| evidence.has_just_found_leader(*member))
         }
         _ => false,
     };
@@ -92,11 +92,6 @@ fn confirm_after(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProblem) -
 
 fn counters_age(evidence: &Evidence<'_>, node: NodeId) -> Option<ClusterDuration> {
     evidence.view.node(node)?.vitals.polling.as_ref()?.counters_age
-}
-
-pub(in crate::insight) fn has_just_found_leader(evidence: &Evidence<'_>, node: NodeId) -> bool {
-    let Some(node) = evidence.view.node(node) else { return false };
-    node.leader.is_some() && node.vitals.in_role_for.is_some_and(|held| held < evidence.max_election_timeout)
 }
 
 /// Returns the advice for a problem that needs no repair of the member itself.
@@ -113,17 +108,12 @@ fn usual_step(evidence: &Evidence<'_>, node: NodeId, kind: Kind) -> NextStep {
     }
 }
 
-pub(in crate::insight) const fn subject_of(node: NodeId, problem: &NodeProblem) -> Subject {
-    match *problem {
-        NodeProblem::Blocked { from, to }
-        | NodeProblem::Broken { from, to }
-        | NodeProblem::Cut { from, to, .. }
-        | NodeProblem::Link { from, to, .. } => Subject::Link { from, to },
-        _ => Subject::Member(node),
-    }
-}
-
 impl Evidence<'_> {
+    pub(in crate::insight) fn has_just_found_leader(&self, node: NodeId) -> bool {
+        let Some(node) = self.view.node(node) else { return false };
+        node.leader.is_some() && node.vitals.in_role_for.is_some_and(|held| held < self.max_election_timeout)
+    }
+
     pub(super) fn resource_of(&self, node: NodeId, problem: &NodeProblem) -> Option<Resource> {
         match problem {
             // Lost packets can keep a reply away just as a frozen process does.
@@ -135,45 +125,12 @@ impl Evidence<'_> {
             NodeProblem::Halted => {
                 self.view.node(node)?.run_state.has_halted_for(HaltCause::DiskFull).then_some(Resource::Space)
             }
-            _ => kind_of(problem).row().resource,
+            _ => problem.kind().row().resource,
         }
     }
 
     fn may_lose_packets(&self, node: NodeId) -> bool {
         self.view.coverage.as_ref().is_some_and(|coverage| coverage.responsive.contains(&node))
             || self.seems_lossy(node)
-    }
-}
-
-pub(in crate::insight) const fn kind_of(problem: &NodeProblem) -> Kind {
-    match problem {
-        NodeProblem::Down => Kind::Down,
-        NodeProblem::NotJoined => Kind::NotJoined,
-        NodeProblem::Paused => Kind::Paused,
-        NodeProblem::Sealed => Kind::Sealed,
-        NodeProblem::Halted => Kind::Halted,
-        NodeProblem::Starting => Kind::Starting,
-        NodeProblem::NoData | NodeProblem::Unknown => Kind::NoData,
-        NodeProblem::Unreachable { .. } | NodeProblem::Lost => Kind::Unreachable,
-        NodeProblem::Reported(cause) => cause.kind(),
-        NodeProblem::Excluded { .. } => Kind::Excluded,
-        NodeProblem::Isolated { .. } => Kind::Isolated,
-        NodeProblem::Blocked { .. } | NodeProblem::Broken { .. } => Kind::LinkDown,
-        NodeProblem::Cut { .. } | NodeProblem::Link { .. } => Kind::LinkFault,
-        NodeProblem::Leaderless => Kind::NoLeader,
-        NodeProblem::NotServing => Kind::NotServing,
-        NodeProblem::Diverged => Kind::Diverged,
-        NodeProblem::OtherCluster => Kind::OtherCluster,
-        NodeProblem::DiskStuck { .. } | NodeProblem::Disk { is_stalled: true, .. } => Kind::DiskStuck,
-        NodeProblem::SlowSync { .. } | NodeProblem::Disk { .. } => Kind::SlowDisk,
-        NodeProblem::Restarts { .. } => Kind::Restarts,
-        NodeProblem::Late { .. } => Kind::SlowNetwork,
-        NodeProblem::Silent { .. } => Kind::Silent,
-        NodeProblem::Quarantined => Kind::Quarantined,
-        NodeProblem::Snapshot { .. }
-        | NodeProblem::Probing { .. }
-        | NodeProblem::WindowFull { .. }
-        | NodeProblem::Behind { .. }
-        | NodeProblem::Applying { .. } => Kind::CatchingUp,
     }
 }

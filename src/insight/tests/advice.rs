@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use crate::engine::{ENGINES, EngineDescriptor, EngineOptions, consul, etcd, nats, nomad, vault};
 use crate::insight::group_list::GroupAssessor;
-use crate::insight::{Kind, answer, assess};
+use crate::insight::report::why::WhyDocument;
+use crate::insight::{Kind, diagnose};
 use crate::model::{
     Alarm, AlarmKind, Cause, ClusterView, ConnectFailure, ConnectionInfo, DatabaseSize, EngineInfo, Figure, Hosting,
     Limits, MemberLabel, PeerContact, Repair, RunState, Topic,
@@ -21,7 +22,7 @@ fn cluster(engine: Option<&'static EngineDescriptor>) -> ClusterView {
 }
 
 fn advice(view: &ClusterView) -> String {
-    answer(view, None, Topic::Writes)
+    WhyDocument::of(view, Topic::Writes)
         .lines()
         .into_iter()
         .filter_map(|line| Some(line.strip_prefix("next: ")?.to_owned()))
@@ -143,9 +144,9 @@ fn each_of_two_faults_gets_its_step() {
 fn expired_server_certificate_is_the_fault_of_its_member() {
     let mut view = cluster(Some(&etcd::ENGINE));
     disconnect(&mut view, 0, ConnectFailure::Expired { days_left: -3 });
-    let answer = answer(&view, None, Topic::Writes);
-    assert!(answer.headline.starts_with("the server certificate of n1 has expired"), "{}", answer.headline);
-    assert!(answer.other_findings().is_empty(), "{:?}", answer.other_findings());
+    let answer = WhyDocument::of(&view, Topic::Writes);
+    assert!(answer.text.starts_with("the server certificate of n1 has expired"), "{}", answer.text);
+    assert_eq!(diagnose(&view, None).findings.len(), 1, "{answer:?}");
     assert!(advice(&view).contains("both its server and its peer certificate"));
     assert_eq!(crate::insight::WorstFigures::of(&view).certificate_days, Some(-3));
 }
@@ -212,7 +213,7 @@ fn promotion_is_offered_only_for_a_learner_that_is_up() {
             disconnect(&mut view, 0, ConnectFailure::Refused);
             view.nodes[0].label = Some(pending_label());
         }
-        let finding = assess(&view, None).findings.into_iter().find(|it| it.kind == Kind::TooFewVoters).unwrap();
+        let finding = diagnose(&view, None).findings.into_iter().find(|it| it.kind == Kind::TooFewVoters).unwrap();
         assert_eq!(finding.advice().contains("member promote"), has_joined, "{finding:?}");
     }
 }
@@ -235,7 +236,8 @@ fn slow_server_is_relieved_of_the_groups_that_it_leads() {
     for (slow, successor) in [(&[3][..], Some("n1")), (&[3, 1], Some("n2")), (&[1], None), (&[3, 1, 2], None)] {
         let kind = AlarmKind::Signal { cause: Cause::SlowDisk, step: "check the disk".into() };
         view.alarms = slow.iter().map(|node| Alarm::of_kind(NodeId(*node), kind.clone(), "slow".into())).collect();
-        let text = answer(&view, Some(&groups), Topic::Writes).lines().join("\n");
+        let text =
+            WhyDocument::new(&view, Some(&groups), Topic::Writes, &diagnose(&view, Some(&groups))).lines().join("\n");
         let expected =
             successor.map(|to| format!("transfer {to} --access operator --arm rebalance --group 'MY ORDERS'"));
         assert!(expected.map_or_else(|| !text.contains("--group"), |expected| text.contains(&expected)), "{text}");

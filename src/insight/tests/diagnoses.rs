@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::insight::{HistoryTracker, Reason, diagnose_topic};
+use crate::insight::{HistoryTracker, Reason, diagnose};
 use crate::model::{
     ActiveFault, Alarm, AlarmKind, Backlog, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, DatabaseSize,
     Interruption, LedTerm, LinkRule, LinkState, Links, LoneCandidate, NativeReport, NodeEnvironment, NodeView,
@@ -366,20 +366,20 @@ fn refuse_connections(node: &mut NodeView) {
 #[test]
 fn leader_exit_is_not_diagnosed_as_disk_problem() {
     let view = idle_polled(|view| view.nodes.iter_mut().filter(|node| node.is_leader()).for_each(refuse_connections));
-    assert!(crate::insight::assess(&view, None).all().all(|finding| finding.kind != crate::insight::Kind::DiskStuck));
-    assert!(!diagnose_topic(&view, Topic::Writes).message().contains("disk"));
+    assert!(diagnose(&view, None).all().all(|finding| finding.kind != crate::insight::Kind::DiskStuck));
+    assert!(!diagnose(&view, None).message().contains("disk"));
 }
 
 #[test]
 fn state_is_unknown_when_all_polls_fail() {
     let view = idle_polled(|view| view.nodes.iter_mut().for_each(refuse_connections));
-    assert_eq!(diagnose_topic(&view, Topic::Writes).reason.name(), "view-lost");
+    assert_eq!(diagnose(&view, None).reason.name(), "view-lost");
     assert_eq!(crate::insight::count_up(&view), None);
 }
 
 /// Extracts the names of all `Reason` variants from the source code.
 fn names() -> Vec<String> {
-    let source = include_str!("../diagnose/reason.rs");
+    let source = include_str!("../reasons/reason.rs");
     let names = source
         .split("impl Reason")
         .nth(1)
@@ -401,8 +401,12 @@ fn every_diagnosis_matches_golden_file() {
     ] {
         let _ = writeln!(text, "# {title}");
         for (case, view, topic_text) in cases {
-            let explanation = diagnose_topic(&view, Topic::parse(topic_text).expect("the topic should parse"));
-            let remedy = explanation.remedy_line().map_or_else(String::new, |line| format!("\n  > {line}"));
+            let explanation =
+                diagnose(&view, None).about(&view, Topic::parse(topic_text).expect("the topic should parse"));
+            let remedy = explanation
+                .remedy
+                .as_ref()
+                .map_or_else(String::new, |it| format!("\n  > {}", crate::model::grammar::print(it)));
             let topic_text = if topic_text.is_empty() { String::new() } else { format!(" (why {topic_text})") };
             let _ =
                 writeln!(text, "\n{case}{topic_text}: {}\n  {}{remedy}", explanation.reason.name(), explanation.reason);
@@ -451,7 +455,7 @@ fn finished_outage_is_split_into_phases() {
         ClusterTime::from_millis(1_500),
         &[(1_400_000, EventKind::BecameLeader), (1_450_000, committed(131))],
     );
-    let Reason::Interrupted { outage, .. } = diagnose_topic(&view, Topic::Outage).reason else {
+    let Reason::Interrupted { outage, .. } = diagnose(&view, None).about(&view, Topic::Outage).reason else {
         panic!("{:?}", view.history)
     };
     let parts = (outage.duration, outage.detect, outage.elect, outage.commit);

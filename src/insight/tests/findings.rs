@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::outages::polled;
-use crate::insight::{Kind, ProblemLog, Resource, Severity, assess, link};
+use crate::insight::report::why::WhyDocument;
+use crate::insight::{Kind, ProblemLog, Resource, Severity, diagnose, link};
 use crate::model::{Alarm, AlarmKind, Cause, ClusterEventKind, ClusterView, Hosting, LinkTraffic, RunState, Topic};
 use crate::raft::{Index, LogPosition, NodeId};
 use crate::support::views::{change, healthy, replacing};
@@ -16,7 +17,7 @@ fn attached() -> ClusterView {
 }
 
 fn kinds(view: &ClusterView) -> Vec<Kind> {
-    assess(view, None).findings.iter().map(|finding| finding.kind).collect()
+    diagnose(view, None).findings.iter().map(|finding| finding.kind).collect()
 }
 
 fn report(view: &mut ClusterView, node: u64, cause: Cause) {
@@ -36,7 +37,7 @@ fn slow_disk_is_one_finding_however_it_is_measured() {
     view.nodes[0].vitals.sync.p99 = Some(Duration::from_millis(600));
     report(&mut view, 1, Cause::SlowCommits);
     report(&mut view, 2, Cause::SlowRequests);
-    let findings = assess(&view, None).findings;
+    let findings = diagnose(&view, None).findings;
     let [finding] = &findings[..] else { panic!("{findings:?}") };
     assert_eq!(
         (finding.kind, finding.severity, finding.resource),
@@ -53,9 +54,9 @@ fn threshold_of_the_user_alone_decides_whether_a_disk_is_slow() {
     report(&mut view, 1, Cause::SlowCommits);
     for (sync, is_slow) in [(None, true), (Some(2_000_000), false), (Some(240_000), true)] {
         view.limits.sync = sync.map(Duration::from_micros);
-        let answer = crate::insight::answer(&view, None, Topic::Writes);
-        assert_eq!(answer.headline.contains("slow"), is_slow, "{sync:?}: {}", answer.headline);
-        assert_eq!(answer.reason.problems().is_empty(), !is_slow);
+        let answer = WhyDocument::of(&view, Topic::Writes);
+        assert_eq!(answer.text.contains("slow"), is_slow, "{sync:?}: {}", answer.text);
+        assert_eq!(diagnose(&view, None).reason.problems().is_empty(), !is_slow);
     }
 }
 
@@ -210,7 +211,7 @@ fn node_that_only_a_learner_refuses_is_not_to_be_replaced() {
         let alarm = Alarm::of_kind(NodeId(refuser), AlarmKind::DataDirectory, "another store".into());
         view.alarms.push(Alarm { about: NodeId(2), ..alarm });
         change(&mut view.nodes[2], |report| report.status.peers[1].silent_ticks = 10_000);
-        let findings = assess(&view, None).findings;
+        let findings = diagnose(&view, None).findings;
         let found = findings.iter().find(|finding| finding.kind == Kind::Excluded).expect("n2 should be excluded");
         assert!(found.text.contains(&format!("n{refuser} refuses the data directory of n2")), "{}", found.text);
         assert!(found.next_step.text.contains(step), "{}", found.next_step.text);
@@ -242,7 +243,7 @@ fn log_that_ends_before_the_commit_index_is_critical_unless_the_leader_has_the_e
         if is_copying {
             report(&mut view, 1, Cause::CatchingUp);
         }
-        let findings = assess(&view, None).findings;
+        let findings = diagnose(&view, None).findings;
         let found = findings.iter().find(|finding| finding.kind == Kind::LostEntries);
         assert_eq!(found.map(|finding| finding.severity), expected, "{findings:?}");
     }

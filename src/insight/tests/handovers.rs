@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::insight::answer;
-use crate::insight::diagnose::elections::flapping;
+use crate::insight::reasons::elections::flapping;
+use crate::insight::report::why::WhyDocument;
 use crate::model::history::EarlierEvent;
 use crate::model::journal::SHUTDOWN_NOTE;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Topic};
@@ -54,7 +54,7 @@ impl Journals {
     }
 
     fn why(&self) -> String {
-        answer(&self.view, None, Topic::Elections).lines().join("\n")
+        WhyDocument::of(&self.view, Topic::Elections).lines().join("\n")
     }
 }
 

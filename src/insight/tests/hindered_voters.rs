@@ -1,6 +1,6 @@
 //! Tests that everything which counts voters agrees about one that cannot carry a majority.
 
-use crate::insight::{assess, forecast, tolerated_failures};
+use crate::insight::{diagnose, forecast, tolerated_failures};
 use crate::model::grammar::Grammar;
 use crate::model::member_plan::MemberPlan;
 use crate::model::{Alarm, AlarmKind, Cause, ClusterView, ExpectedWrites, Operation, impact};
@@ -91,12 +91,12 @@ fn refusal_is_explained_by_the_members_own_alarms() {
     let mut view = with_alarm(&AlarmKind::FullMemory, &[1, 2]);
     let leaders_guess = "out of disk space or memory on n1 n2".to_owned();
     view.alarms.push(Alarm::of_kind(NodeId(3), AlarmKind::NoSpace, leaders_guess));
-    let explanation = crate::insight::diagnose::explain(&view).unwrap();
+    let explanation = diagnose(&view, None);
     assert_eq!(explanation.reason.to_string(), "out of memory on n1 n2: commands that add data are refused");
-    assert!(explanation.next_step.unwrap().text.contains("more memory"));
+    assert!(explanation.step(&view).unwrap().text.contains("more memory"));
 
     view.alarms[1].kind = AlarmKind::FullDisk;
-    let reason = crate::insight::diagnose::explain(&view).unwrap().reason.to_string();
+    let reason = diagnose(&view, None).reason.to_string();
     assert!(reason.starts_with("out of memory on n1, and of disk space on n2"), "{reason}");
 }
 
@@ -110,7 +110,7 @@ fn voter_with_little_room_still_counts() {
 fn follower_with_a_full_disk_is_not_waited_for() {
     let mut view = with_alarm(&AlarmKind::FullDisk, &[1]);
     change(&mut view.nodes[2], |report| report.status.peers[0].match_index = crate::raft::Index(1));
-    let assessment = assess(&view, None);
-    let lag = assessment.all().find(|finding| finding.kind == crate::insight::Kind::CatchingUp).unwrap();
+    let diagnosis = diagnose(&view, None);
+    let lag = diagnosis.all().find(|finding| finding.kind == crate::insight::Kind::CatchingUp).unwrap();
     assert!(lag.next_step.text.starts_with("enlarge the disk of n1"), "{lag:?}");
 }

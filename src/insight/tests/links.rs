@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::insight::{Kind, Reachability, assess, connected_groups, diagnose_topic, link, spare_voters, verdict};
+use crate::insight::{Kind, Reachability, connected_groups, diagnose, link, spare_voters, verdict};
 use crate::model::cluster_view::LinkState;
 use crate::model::grammar::parse;
 use crate::model::{ClockOffset, ClusterView, ConnectionInfo, DiskSpace, Hosting, LinkRule, Links, Operation};
@@ -22,11 +22,11 @@ fn probed() -> ClusterView {
 
 fn explain_topic(view: &ClusterView, topic_text: &str) -> String {
     let Ok(Operation::Why(topic)) = parse(&format!("why {topic_text}")) else { panic!("{topic_text} is not a topic") };
-    diagnose_topic(view, topic).message()
+    diagnose(view, None).about(view, topic).message()
 }
 
 fn broken_links(view: &ClusterView) -> String {
-    let findings = assess(view, None);
+    let findings = diagnose(view, None);
     findings.all().filter(|finding| finding.kind == Kind::LinkDown).map(|finding| finding.text.clone()).collect()
 }
 
@@ -48,7 +48,7 @@ fn broken_follower_link_is_reported_while_writes_succeed() {
     // If the leader fails, the other two nodes cannot elect a new one.
     assert_eq!(spare_voters(&view), 0);
     silence(&mut view, 2, 1, 9_000_000);
-    assert_eq!(assess(&view, None).findings[0].text, "n1>n2 n2>n1 are blocked (no fault injected)");
+    assert_eq!(diagnose(&view, None).findings[0].text, "n1>n2 n2>n1 are blocked (no fault injected)");
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn partition_splits_nodes_into_connected_groups() {
 fn disk_certificate_and_clock_warnings_include_measured_values() {
     let mut view = healthy(3);
     probe(&mut view);
-    assert_eq!(assess(&view, None).findings, []);
+    assert_eq!(diagnose(&view, None).findings, []);
     for (node, clock) in [(0, 4_100_000), (1, 4_000_000)] {
         let link = view.nodes[node]
             .environment
@@ -141,7 +141,7 @@ fn disk_certificate_and_clock_warnings_include_measured_values() {
     for (node, version) in ["0.1.0", "0.2.0", "0.2.0"].into_iter().enumerate() {
         view.nodes[node].connection = Some(ConnectionInfo { version: version.to_owned(), ..ConnectionInfo::default() });
     }
-    let text: Vec<_> = assess(&view, None).findings.into_iter().map(|finding| finding.text).collect();
+    let text: Vec<_> = diagnose(&view, None).findings.into_iter().map(|finding| finding.text).collect();
     let expected = [
         "a certificate of n2 expires in 12 days",
         "the disk of n1 has 300.0 MiB left",
@@ -149,5 +149,5 @@ fn disk_certificate_and_clock_warnings_include_measured_values() {
     ];
     assert_eq!(text, expected);
     view.limits.sync = Some(Duration::from_millis(1));
-    assert!(assess(&view, None).findings[0].text.starts_with("the disk of n1 n2 n3 is slow"));
+    assert!(diagnose(&view, None).findings[0].text.starts_with("the disk of n1 n2 n3 is slow"));
 }

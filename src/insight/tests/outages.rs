@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::insight::{HistoryTracker, count_up, diagnose_topic};
+use crate::insight::{HistoryTracker, count_up, diagnose};
 use crate::model::{Backlog, ClusterView, ConnectFailure, Polling, RunState, Topic};
 use crate::raft::{NodeId, Role, Term};
 use crate::support::views::attached;
@@ -44,7 +44,7 @@ fn why_outage(mut view: ClusterView) -> String {
     let mut history = HistoryTracker::default();
     history.record_view(&mut polled(ClusterTime::from_secs(10), 3, 7));
     history.record_view(&mut view);
-    diagnose_topic(&view, Topic::Outage).message()
+    diagnose(&view, None).about(&view, Topic::Outage).message()
 }
 
 #[test]

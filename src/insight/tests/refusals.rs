@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::insight::answer;
+use crate::insight::report::why::WhyDocument;
 use crate::model::{Alarm, AlarmKind, ClusterView, ConnectFailure, ConnectionInfo, Hosting, RunState, Target, Topic};
 use crate::raft::{NodeId, Role};
 use crate::support::probes::{probe, silence};
@@ -45,7 +45,7 @@ fn disconnect(view: &mut ClusterView, index: usize, failure: ConnectFailure) {
 }
 
 fn assert_cause_comes_first(view: &ClusterView, topic: Topic) {
-    let text = answer(view, None, topic).lines().join("\n");
+    let text = WhyDocument::of(view, topic).lines().join("\n");
     let (first, _) = text.split_once("next: ").unwrap_or_else(|| panic!("{topic}: no step in {text}"));
     assert!(first.contains("the cause") && !GUESSES.iter().any(|guess| text.contains(guess)), "{topic}: {text}");
 }
@@ -107,7 +107,7 @@ fn one_refused_node_does_not_keep_the_others_from_an_election() {
         refuse(&mut view, &AlarmKind::Tls, 1, peer);
         refuse(&mut view, &AlarmKind::Tls, peer, 1);
     }
-    let headline = answer(&view, None, Topic::Writes).headline;
+    let headline = WhyDocument::of(&view, Topic::Writes).text;
     assert!(!headline.contains("no node can get a majority"), "{headline}");
 }
 
@@ -118,7 +118,7 @@ fn refusal_of_a_stray_process_excludes_no_member_whose_probes_arrive() {
     disconnect(&mut view, 2, ConnectFailure::Refused);
     refuse(&mut view, &AlarmKind::Identity, 1, 2);
     probe(&mut view);
-    let headline = answer(&view, None, Topic::Writes).headline;
+    let headline = WhyDocument::of(&view, Topic::Writes).text;
     assert!(!headline.contains("no node can get a majority"), "{headline}");
 }
 
@@ -128,9 +128,9 @@ fn member_that_rejects_this_console_is_not_reported_as_down() {
         let mut view = healthy(3);
         change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 900);
         disconnect(&mut view, 0, failure);
-        let answer = answer(&view, None, Topic::Writes);
-        assert!(answer.headline.starts_with("n1 is running but cannot be asked"), "{}", answer.headline);
-        let next = answer.next_step.unwrap().text;
+        let answer = WhyDocument::of(&view, Topic::Writes);
+        assert!(answer.text.starts_with("n1 is running but cannot be asked"), "{}", answer.text);
+        let next = answer.next_step.unwrap();
         assert!(next.contains(step) && !next.contains("start") && !next.contains("is running"), "{next}");
     }
 }
@@ -141,7 +141,7 @@ fn certificates_are_suspected_only_after_a_failure_of_tls() {
         let mut view = attached(3);
         refuse(&mut view, &kind, 3, 1);
         change(&mut view.nodes[2], |report| report.status.peers[0].silent_ticks = 900);
-        let text = answer(&view, None, Topic::Node(Target::Node(NodeId(1)))).lines().join("\n");
+        let text = WhyDocument::of(&view, Topic::Node(Target::Node(NodeId(1)))).lines().join("\n");
         assert!(text.contains(suspect), "{text}");
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::engine::ENGINES;
-use crate::insight::answer;
+use crate::insight::report::why::WhyDocument;
 use crate::insight::signals::{Evaluation, SignalHistory, evaluate};
 use crate::model::signal::{
     Aggregation, Corroboration, Fault, Form, Peers, Reading, Signal, SignalTable, Source, Value,
@@ -398,8 +398,12 @@ fn note_neither_warns_nor_hides_a_fault() {
     let mut cluster = Cluster::new();
     cluster.read(1, Reading::observed(HEAP, 500.0));
     cluster.view.alarms = cluster.evaluate().alarms;
-    let answer = answer(&cluster.view, None, Topic::Writes);
-    assert!(answer.headline.starts_with("no problem found") && answer.findings[0].is_note(), "{answer:?}");
+    let answer = WhyDocument::of(&cluster.view, Topic::Writes);
+    assert!(
+        answer.text.starts_with("no problem found")
+            && crate::insight::diagnose(&cluster.view, None).findings[0].is_note(),
+        "{answer:?}"
+    );
 
     cluster.trip(3, 1, 200.0);
     cluster.trip(3, 2, 1.0);
@@ -413,8 +417,8 @@ fn slow_process_does_not_hide_a_measured_disk() {
     cluster.delays(3, [200.0, 1.0, 1.0]);
     cluster.count(1, STALLS, 5.0);
     cluster.view.alarms = cluster.evaluate().alarms;
-    let answer = answer(&cluster.view, None, Topic::Writes);
-    for text in [answer.headline, answer.next_step.unwrap().text] {
+    let answer = WhyDocument::of(&cluster.view, Topic::Writes);
+    for text in [answer.text, answer.next_step.unwrap()] {
         assert!(text.contains("disk"), "{text}");
     }
 }

@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use crate::insight::{
-    Presence, Verdict, count_up, describe_writes, diagnose_topic, explain, presence, spare_voters, verdict,
-};
+use crate::insight::{Presence, Verdict, count_up, describe_writes, diagnose, presence, spare_voters, verdict};
 use crate::model::{
     ActiveFault, ClusterHistory, ClusterView, Hosting, Interruption, LinkRule, LinkState, Links, NodeView, Operation,
     RunState, Target, Topic, grammar,
@@ -111,7 +109,7 @@ fn joint_config_diagnosis_names_the_voter_set_that_lacks_a_majority() {
     }
     // The new voters have a majority running (two of three), but the old voters do not (two of
     // five).
-    let why = explain(&view).expect("writes should be stalled").reason;
+    let why = diagnose(&view, None).reason;
     assert_eq!(why.brief(), "2 of 5 old voters running, 3 needed");
 }
 
@@ -191,7 +189,7 @@ proptest! {
     fn only_unhealthy_writes_have_an_explanation(seed: u64) {
         let view = any_view(seed);
         let verdict = verdict(&view);
-        prop_assert_eq!(verdict.is_healthy(), explain(&view).is_none(), "{:?}", verdict);
+        prop_assert_eq!(verdict.is_healthy(), diagnose(&view, None).findings.iter().all(|it| !it.kind.is_about_writes()), "{:?}", verdict);
         prop_assert!(!describe_writes(&view).contains('\n'));
         prop_assert!(count_up(&view).is_none_or(|up| spare_voters(&view) <= up && up <= view.nodes.len()));
         if verdict.is_healthy() {
@@ -220,7 +218,7 @@ fn fault(text: &str) -> ActiveFault {
 }
 
 fn assert_explanation(view: &ClusterView, expected: &str, remedy: Option<Operation>) {
-    let explanation = explain(view).unwrap_or_else(|| panic!("{expected}: {:?}", verdict(view)));
+    let explanation = diagnose(view, None);
     assert_eq!((explanation.reason.to_string().as_str(), explanation.remedy), (expected, remedy));
 }
 
@@ -289,7 +287,7 @@ fn uncommitted_entry_lists_missing_replicas() {
 }
 
 fn explain_topic(view: &ClusterView, topic_text: &str) -> String {
-    diagnose_topic(view, Topic::parse(topic_text).expect("the topic should parse")).message()
+    diagnose(view, None).about(view, Topic::parse(topic_text).expect("the topic should parse")).message()
 }
 
 #[test]

@@ -3,7 +3,7 @@
 pub(super) mod forecast;
 pub(super) mod reason;
 
-use super::diagnose::explain;
+use super::diagnose::{Diagnosis, diagnose};
 use super::evidence::{Evidence, count_up};
 use super::verdict::verdict;
 use crate::model::narrate::describe_leader;
@@ -70,9 +70,8 @@ pub(crate) fn safety_scope(view: &ClusterView) -> String {
 
 /// Summarizes the cluster without volatile values such as ages, rates and write activity.
 pub(crate) fn stable_summary(view: &ClusterView) -> String {
-    let verdict = verdict(view);
-    let status = if verdict.is_healthy() { "good" } else { verdict.name() };
-    let reason = explain(view).map_or("", |explanation| explanation.reason.name());
+    let Diagnosis { verdict, reason, .. } = diagnose(view, None);
+    let (status, reason) = if verdict.is_healthy() { ("good", "") } else { (verdict.name(), reason.name()) };
     let mut summary = format!("{}, {} up, {status} {reason}", describe_leader(view), or_dash(count_up(view)));
     // A lockout changes the cause of "no node reports", but not the name of that reason.
     if let Some(lockout) = &view.session.lockout {
@@ -86,8 +85,8 @@ pub(crate) fn stable_summary(view: &ClusterView) -> String {
 #[must_use]
 pub fn describe_writes(view: &ClusterView) -> String {
     let verdict = verdict(view);
-    match explain(view) {
-        Some(explanation) => format!("writes {verdict}: {}", explanation.message()),
-        None => format!("writes {verdict}"),
+    if verdict.is_healthy() {
+        return format!("writes {verdict}");
     }
+    format!("writes {verdict}: {}", diagnose(view, None).message())
 }

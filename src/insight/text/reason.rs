@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::insight::diagnose::reason::{Handover, HandoverKind, NodeProblem, Reason, VoterSet};
 use crate::insight::maintenance::describe_database;
+use crate::insight::reasons::reason::{Handover, HandoverKind, NodeProblem, Reason, VoterSet};
 use crate::model::{AlarmKind, ConnectFailure, LinkRule};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{NodeId, format_node_ids};

@@ -167,10 +167,11 @@ impl Hub {
             let answer = match topic {
                 None => Answer::Status(view),
                 Some(topic) => {
-                    let answer = insight::answer(&view, None, topic);
-                    match answer.reason.refusal() {
-                        Some(code) => Answer::Refused { code, message: answer.message() },
-                        None => Answer::Done(answer.line()),
+                    let diagnosis = insight::diagnose(&view, None).about(&view, topic);
+                    let why = insight::report::why::WhyDocument::new(&view, None, topic, &diagnosis);
+                    match diagnosis.reason.refusal() {
+                        Some(code) => Answer::Refused { code, message: why.message() },
+                        None => Answer::Done(why.line()),
                     }
                 }
             };

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 
 use super::reported::{self, Session, from_env};
-use crate::insight::{NodeProblem, Reason, Verdict, explain, verdict};
+use crate::insight::{NodeProblem, Reason, Verdict, diagnose, verdict};
 use crate::model::{ClusterView, NodeView, Operation, Target};
 use crate::raft::{NodeId, Role};
 use crate::sim::{Limits, ProcessStatus, Profile, ReportedCluster, RunPlan, StallRemedy, World, WriteProgress};
@@ -102,7 +102,7 @@ impl Tally {
             let view = session.view(cluster);
             match flow {
                 WriteProgress::Stalled { attempts } => {
-                    let why = explain(&view);
+                    let why = Some(diagnose(&view, None)).filter(|why| !why.verdict.is_healthy());
                     let (name, sentence) = why.as_ref().map_or_else(
                         || ("none", "nothing is wrong".to_owned()),
                         |why| (why.reason.name(), why.message()),
@@ -172,7 +172,7 @@ fn healthy_cluster_is_never_reported_as_stalled() {
             let verdict = verdict(&view);
             has_led |= verdict.is_healthy();
             if (has_led && !verdict.is_healthy()) || matches!(verdict, Verdict::Stalled { .. }) {
-                let why = explain(&view).map(|why| why.message());
+                let why = diagnose(&view, None).message();
                 tally.alarms.push(format!("seed {seed} at {} us: {verdict}: {why:?}", cluster.now_us));
             }
             None

@@ -40,9 +40,11 @@ pub(crate) fn topics(state: &State) -> [Topic; 2] {
 
 /// Returns the first suggested fix that the session may run, preferring the fix for writes.
 pub(crate) fn remedy(state: &State) -> Option<Operation> {
-    let session = &state.view.session;
-    let remedies = topics(state).into_iter().filter_map(|topic| insight::answer(&state.view, None, topic).remedy);
-    remedies.into_iter().find(|remedy| policy::required_for(remedy).is_met(session))
+    let view = &state.view;
+    let cluster = insight::diagnose(view, None);
+    let selected = cluster.clone().about(view, topics(state)[1]);
+    let mut fixes = [cluster.fix(), selected.fix()].into_iter().flatten();
+    fixes.find(|fix| policy::required_for(fix).is_met(&view.session)).cloned()
 }
 
 /// Says what the production rules would have prevented, now or at the latest election.
@@ -64,13 +66,10 @@ fn lesson_of_paper_rules(view: &ClusterView) -> Option<String> {
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let topics = topics(state);
     let view = insight::as_running(&state.view);
-    let cluster = insight::answer(&view, health::surveyed_groups(state), Topic::Writes);
-    let selected = insight::diagnose_topic(&view, topics[1]);
-    let verdict = if insight::is_electing(&view) {
-        "wait for an election".to_owned()
-    } else {
-        insight::verdict(&view).to_string()
-    };
+    let cluster = insight::diagnose(&view, health::surveyed_groups(state));
+    let selected = cluster.clone().about(&view, topics[1]);
+    let verdict =
+        if insight::is_electing(&view) { "wait for an election".to_owned() } else { cluster.verdict.to_string() };
     let slot = if cluster.reason.is_healthy() { Slot::Text } else { Slot::Warn };
     let mut lines = labeled("writes", &verdict, slot, theme, columns);
     if state.view.stopped {
@@ -104,7 +103,9 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         };
         let slot = if selected.reason.is_healthy() { Slot::Text } else { Slot::Warn };
         lines.extend(labeled(&about, &safe(&selected.reason.to_string()), slot, theme, columns));
-        if let Some(next) = selected.next_step.filter(|_| cluster.findings.is_empty()) {
+        if cluster.findings.is_empty()
+            && let Some(next) = selected.step(&view)
+        {
             lines.extend(labeled("next", &safe(&next.to_string()), Slot::Text, theme, columns));
         }
     }

@@ -3,8 +3,8 @@
 //! Callers pass a `view` in which the cluster's clock appears to be running. Stopping the clock
 //! therefore does not change the summary.
 
-use crate::insight::{self, Finding, Kind, Severity, Verdict};
-use crate::model::{ActiveFault, Alarm, ClusterView, Hosting, Latency, RunState, Topic, policy};
+use crate::insight::{self, Diagnosis, Finding, Kind, Severity, Verdict};
+use crate::model::{ActiveFault, Alarm, ClusterView, Hosting, Latency, RunState, policy};
 use crate::session::groups::SurveyResult;
 use crate::tui::action::BrowseAction;
 use crate::tui::command;
@@ -29,7 +29,7 @@ pub(crate) fn findings(state: &State, view: &ClusterView) -> Vec<Finding> {
     if is_starting(view) {
         return Vec::new();
     }
-    insight::assess(view, surveyed_groups(state)).lasting(view).findings
+    insight::diagnose(view, surveyed_groups(state)).lasting(view).findings
 }
 
 /// Returns the survey of the cluster's groups, if there is one. The notice line reports a failed one.
@@ -146,8 +146,9 @@ pub(crate) fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<
     if is_in_pane || is_transient(view) {
         return None;
     }
+    let Diagnosis { reason, findings, .. } = insight::diagnose(view, surveyed_groups(state)).lasting(view);
     // An injected fault has its own status item, which is shorter than a list of links.
-    let worst = findings(state, view).into_iter().find(|finding| finding.kind != Kind::LinkFault)?;
+    let worst = findings.into_iter().find(|finding| finding.kind != Kind::LinkFault)?;
     let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));
     let style = theme.style(slot_of(&worst));
     if !worst.kind.is_about_writes() || !worst.groups.is_empty() {
@@ -157,7 +158,6 @@ pub(crate) fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<
         return Some(Cause { with_advice: StatusItem { priority: EXPANDABLE, long, short }, without_advice });
     }
     // The header shows the state of writes, so only the reason is needed here.
-    let reason = insight::diagnose_topic(view, Topic::Writes).reason;
     let may = worst.remedy.as_ref().is_some_and(|remedy| policy::required_for(remedy).is_met(&view.session));
     let advice = match &worst.remedy {
         Some(remedy) if may => format!("; try :{}", command::line(state.session.grammar(), remedy)),

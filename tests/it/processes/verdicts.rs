@@ -9,9 +9,7 @@ use raft_tui::cli::commands::check::{CheckArguments, evaluate};
 use raft_tui::engine::native::{Disks, Spec};
 use raft_tui::engine::{AttachSpec, attach};
 use raft_tui::insight::report::table::table;
-use raft_tui::insight::{
-    Presence, Reason, Verdict, count_up, diagnose_topic, explain, presence, spare_voters, verdict,
-};
+use raft_tui::insight::{Presence, Reason, Verdict, count_up, diagnose, presence, spare_voters, verdict};
 use raft_tui::model::{Access, Answer, ClusterView, NodeView, Operation, RunState, Topic};
 use raft_tui::raft::NodeId;
 use raft_tui::server::control::tokens::Tokens;
@@ -69,7 +67,8 @@ fn agreed_verdict(view: &ClusterView) -> &'static str {
 }
 
 fn reason(view: &ClusterView) -> Option<Reason> {
-    explain(view).map(|explanation| explanation.reason)
+    let diagnosis = diagnose(view, None);
+    (!diagnosis.verdict.is_healthy()).then_some(diagnosis.reason)
 }
 
 fn is_healthy(view: &ClusterView) -> bool {
@@ -82,7 +81,7 @@ async fn check_stalled_disks(mut cluster: TestSession) {
     let is_stalled = |view: &ClusterView| matches!(verdict(view), Verdict::Stalled { lasted: Some(lasted) } if lasted.as_secs() >= 1);
     let view = cluster.until("writes are stalled", is_stalled).await;
     assert_eq!(agreed_verdict(&view), "stalled");
-    let explanation = explain(&view).expect("the stall should have an explanation");
+    let explanation = diagnose(&view, None);
     assert!(matches!(explanation.reason, Reason::NotReplicated { .. } | Reason::Electing { .. }), "{explanation:?}");
     cluster.request_ok("heal").await;
     let view = cluster.until("writes succeed again", |view| matches!(verdict(view), Verdict::Ok { .. })).await;
@@ -96,7 +95,7 @@ async fn check_full_partition(mut cluster: TestSession) {
     let is_apart = |view: &ClusterView| matches!(reason(view), Some(Reason::Partitioned { .. }));
     let view = cluster.until("no two nodes are connected", is_apart).await;
     assert_eq!(agreed_verdict(&view), "stalled");
-    assert_eq!(explain(&view).and_then(|explanation| explanation.remedy), Some(Operation::Heal));
+    assert_eq!(diagnose(&view, None).remedy, Some(Operation::Heal));
     let explanation = cluster.request_ok("why").await;
     assert!(
         matches!(&explanation, Answer::Done(explanation) if explanation.contains("no 2 nodes are connected")),
@@ -154,7 +153,7 @@ async fn check_leader_in_minority(mut cluster: TestSession) {
     );
     cluster.request_ok("heal").await;
     let view = cluster.until("a healthy cluster", is_healthy).await;
-    let Reason::Interrupted { outage, .. } = diagnose_topic(&view, Topic::Outage).reason else {
+    let Reason::Interrupted { outage, .. } = diagnose(&view, None).about(&view, Topic::Outage).reason else {
         panic!("{:?}", view.history.interruptions)
     };
     assert!(outage.elect.is_some(), "{outage:?}");
@@ -204,7 +203,7 @@ async fn check_cut_between_followers(mut cluster: TestSession) {
     assert!(["ok", "idle"].contains(&agreed_verdict(&view)), "{:?}", verdict(&view));
     assert_eq!(count_up(&view), Some(3));
     assert_eq!(
-        diagnose_topic(&view, Topic::Failures).reason,
+        diagnose(&view, None).about(&view, Topic::Failures).reason,
         Reason::FaultTolerance { spare: 0, critical: vec![leader] }
     );
     cluster.finish().await;

@@ -26,7 +26,7 @@ use crate::insight::report::finding::FindingDocument;
 use crate::insight::report::{Number, VERSION};
 use crate::insight::{self, Finding, NoService, Severity, Verdict, WorstFigures};
 use crate::model::narrate::safe;
-use crate::model::{ClusterView, Limits, VerdictKind};
+use crate::model::{ClusterView, Limits};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 
@@ -152,7 +152,8 @@ pub async fn run(
 
 /// Prints the result for a cluster in which no listed server serves.
 pub fn report_outage(outage: &NoService, arguments: &CheckArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let finding = outage.finding(Some(arguments.expect));
+    let diagnosis = outage.diagnose(Some(arguments.expect));
+    let finding = &diagnosis.findings[0];
     let mut result = CheckResult::unknown(&finding.text, arguments);
     if finding.severity == Severity::Critical {
         result = CheckResult {
@@ -160,13 +161,13 @@ pub fn report_outage(outage: &NoService, arguments: &CheckArguments, out: &mut d
             line: format!("CRITICAL - {}", finding.text.replace('|', "/")),
             document: CheckDocument {
                 critical: vec![finding.text.clone()],
-                verdict: VerdictKind::Stalled.name(),
+                verdict: diagnosis.verdict.name(),
                 ..CheckDocument::empty(CheckState::Critical, arguments)
             },
-            causes: Causes::of_outage(outage),
+            causes: Causes::of(&diagnosis),
         };
     }
-    result.document.findings = FindingDocument::list(&[finding]);
+    result.document.findings = FindingDocument::list(&diagnosis.findings);
     result.write(arguments.output, out)
 }
 
@@ -276,12 +277,12 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
     if !is_reached(view) && insight::route_failure(view).is_none() {
         return CheckResult::unknown("no node was reached in time", arguments);
     }
-    let assessment = observation.assess();
-    let findings = &assessment.findings;
+    let diagnosis = observation.diagnose();
+    let findings = &diagnosis.findings;
     let mut parts: Vec<_> = findings.iter().map(message).collect();
-    let severity = match insight::verdict(view) {
+    let severity = match diagnosis.verdict {
         Verdict::Unknown { .. } => Some(Severity::Unknown),
-        _ => assessment.severity(),
+        _ => diagnosis.severity(),
     };
     let state = match severity {
         Some(Severity::Unknown) => {
@@ -313,15 +314,15 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
         exit: state.exit(arguments),
         line: format!("{} - {message} | {}", state.name().to_ascii_uppercase(), performance::data(view, &worst)),
         document: CheckDocument::of(view, findings, &worst, CheckDocument::empty(state, arguments)),
-        causes: Causes::of(view, &assessment),
+        causes: Causes::of(&diagnosis),
     }
 }
 
 /// Formats a finding. If writes fail and the console can fix that, it says how.
 fn message(finding: &Finding) -> String {
-    match finding.remedy_line() {
-        Some(line) if finding.kind.is_about_writes() => format!("{finding}; try `{line}`"),
-        _ if finding.is_note() && !finding.evidence.is_empty() => format!("{finding} ({})", finding.evidence[0]),
+    match finding.evidence.first() {
+        _ if finding.kind.is_about_writes() => insight::with_remedy(&finding.to_string(), finding.remedy.as_ref()),
+        Some(evidence) if finding.is_note() => format!("{finding} ({evidence})"),
         _ => finding.to_string(),
     }
 }

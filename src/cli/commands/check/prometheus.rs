@@ -7,8 +7,8 @@ use std::io::{self, Write};
 
 use super::{CheckResult, CheckState};
 use crate::insight::report::Number;
-use crate::insight::{self, Assessment, Finding, Kind, NoService, Severity, Subject};
-use crate::model::{ClusterView, Topic};
+use crate::insight::{Diagnosis, Finding, Kind, Severity, Subject};
+use crate::model::kind::Area;
 
 /// The causes of a result, as names that stay the same from one check to the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,46 +22,32 @@ pub(super) struct Causes {
 }
 
 impl Causes {
-    pub(super) fn of(view: &ClusterView, assessment: &Assessment) -> Self {
+    pub(super) fn of(diagnosis: &Diagnosis) -> Self {
         let mut areas = BTreeSet::new();
-        for finding in assessment.all().filter(|finding| finding.severity > Severity::Note) {
+        for finding in diagnosis.all().filter(|finding| finding.severity > Severity::Note) {
             areas.insert(area(finding));
             if !finding.groups.is_empty() {
                 areas.insert("group");
             }
         }
-        let reason = insight::diagnose_topic(view, Topic::Writes).reason;
+        let reason = &diagnosis.reason;
         let nodes = reason.problems().iter().map(|(node, problem)| (node.to_string(), problem.name())).collect();
         Self { areas, reason: Some(reason.name()), nodes }
-    }
-
-    pub(super) fn of_outage(outage: &NoService) -> Self {
-        Self { areas: ["writes"].into(), reason: Some(outage.answer().reason.name()), nodes: BTreeSet::new() }
     }
 }
 
 /// Returns the label of the `cause` gauge.
 fn area(finding: &Finding) -> &'static str {
-    match finding.kind {
-        kind if kind.is_about_writes() => "writes",
-        Kind::Diverged | Kind::Safety | Kind::LostEntries => "safety",
-        Kind::OtherCluster | Kind::MemberCount | Kind::MembersUnknown => "membership",
-        Kind::Split if finding.severity == Severity::Critical => "membership",
-        Kind::Certificate
-        | Kind::SlowDisk
-        | Kind::DiskFull
-        | Kind::DatabaseFull
-        | Kind::Growth
-        | Kind::Fragmented
-        | Kind::Clock => "maintenance",
-        Kind::LinkDown | Kind::Isolated => "link",
-        Kind::Split | Kind::PeerAlarm | Kind::DiskAlarm | Kind::Access | Kind::Settings | Kind::Alarm => "alarm",
-        Kind::StaleLeader => "cluster",
-        _ => match finding.subjects[0] {
-            Subject::Cluster => "cluster",
-            Subject::Endpoint(_) => "alarm",
-            Subject::Member(_) | Subject::Link { .. } => "node",
-        },
+    match (finding.kind.row().area, &finding.subjects[0]) {
+        _ if finding.kind == Kind::Split && finding.severity == Severity::Critical => "membership",
+        (Area::Writes, _) => "writes",
+        (Area::Safety, _) => "safety",
+        (Area::Membership, _) => "membership",
+        (Area::Maintenance, _) => "maintenance",
+        (Area::Link, _) => "link",
+        (Area::Alarm, _) | (Area::Subject, Subject::Endpoint(_)) => "alarm",
+        (Area::Cluster, _) | (Area::Subject, Subject::Cluster) => "cluster",
+        (Area::Subject, Subject::Member(_) | Subject::Link { .. }) => "node",
     }
 }
 
@@ -136,7 +122,7 @@ pub(super) fn write(result: &CheckResult, out: &mut dyn Write) -> io::Result<()>
 mod tests {
     use super::super::{CheckArguments, CheckDocument};
     use super::*;
-    use crate::insight::assess;
+    use crate::insight::diagnose;
     use crate::insight::report::finding::FindingDocument;
     use crate::model::ClusterView;
 
@@ -156,7 +142,7 @@ mod tests {
             disk_free_bytes: one,
             clock_offset_us: one,
             certificate_days: Some(1),
-            findings: FindingDocument::list(&assess(&ClusterView::default(), None).findings),
+            findings: FindingDocument::list(&diagnose(&ClusterView::default(), None).findings),
             ..result.document
         };
         result.causes = Causes { areas: ["node"].into(), reason: Some("lag"), nodes: [("n2".into(), "down")].into() };

@@ -160,7 +160,7 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     insight::count_up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
     let majority = format!("{} of {}", view.quorum(), view.members.voters().len());
     let Some(leader) = view.leader() else {
-        if let Some(Reason::Disrupted { node, leader, .. }) = insight::explain(view).map(|it| it.reason) {
+        if let Reason::Disrupted { node, leader, .. } = insight::diagnose(view, None).reason {
             return Some(format!(
                 "{node} came back with a higher term, so {leader} stepped down. Pre-vote prevents this."
             ));

@@ -8,7 +8,7 @@ use super::{Demo, has_converged};
 use crate::drill::scene::catalog;
 use crate::drill::scene::rehearsal::rehearse;
 use crate::engine::native::{self, Spec};
-use crate::insight::{Kind, assess, diagnose_topic, forecast};
+use crate::insight::{Kind, diagnose, forecast};
 use crate::model::{ElectionRules, ExpectedWrites, Operation, Pace, Target, Topic};
 use crate::raft::NodeId;
 use crate::support::golden::assert_generated_file;
@@ -145,7 +145,7 @@ async fn returning_node_is_named_when_it_deposes_the_leader() {
     assert!(demo.screen.shows(&[&format!("{lone} returns"), &format!("deposes {leader}")]));
     demo.until("convergence", |demo| has_converged(demo.view())).await;
     assert!(demo.screen.keys("w").shows(&[&format!("the return of {lone} deposed {leader}"), "`o r`"]));
-    let outage = diagnose_topic(demo.view(), Topic::Outage).reason.to_string();
+    let outage = diagnose(demo.view(), None).about(demo.view(), Topic::Outage).reason.to_string();
     assert!(outage.ends_with(&format!("which deposed {leader}")), "{outage}");
     assert_eq!(demo.falsehoods, [""; 0]);
 }
@@ -180,7 +180,7 @@ async fn timeout_key_elects_its_node_and_nobody_is_blamed() {
         demo.press("r", 1).await;
         demo.until("convergence", |demo| has_converged(demo.view())).await;
     }
-    assert!(assess(demo.view(), None).findings.iter().all(|finding| finding.kind != Kind::Elections));
+    assert!(diagnose(demo.view(), None).findings.iter().all(|finding| finding.kind != Kind::Elections));
     assert_eq!(demo.falsehoods, [""; 0]);
 }
 

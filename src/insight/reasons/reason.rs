@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::insight::verdict::Verdict;
+use crate::insight::{Kind, Subject};
 use crate::model::{AlarmKind, Cause, ConnectFailure, DatabaseSize, LinkRule, LoggedOutage, OutagePhases, RefusalCode};
 use crate::raft::event::{StepDownReason, VoteRefusal};
 use crate::raft::{Index, NodeId, Term};
@@ -510,6 +511,51 @@ pub enum Reason {
 }
 
 impl NodeProblem {
+    /// Returns the kind of the finding that reports this problem.
+    pub(crate) const fn kind(&self) -> Kind {
+        match self {
+            Self::Down => Kind::Down,
+            Self::NotJoined => Kind::NotJoined,
+            Self::Paused => Kind::Paused,
+            Self::Sealed => Kind::Sealed,
+            Self::Halted => Kind::Halted,
+            Self::Starting => Kind::Starting,
+            Self::NoData | Self::Unknown => Kind::NoData,
+            Self::Unreachable { .. } | Self::Lost => Kind::Unreachable,
+            Self::Reported(cause) => cause.kind(),
+            Self::Excluded { .. } => Kind::Excluded,
+            Self::Isolated { .. } => Kind::Isolated,
+            Self::Blocked { .. } | Self::Broken { .. } => Kind::LinkDown,
+            Self::Cut { .. } | Self::Link { .. } => Kind::LinkFault,
+            Self::Leaderless => Kind::NoLeader,
+            Self::NotServing => Kind::NotServing,
+            Self::Diverged => Kind::Diverged,
+            Self::OtherCluster => Kind::OtherCluster,
+            Self::DiskStuck { .. } | Self::Disk { is_stalled: true, .. } => Kind::DiskStuck,
+            Self::SlowSync { .. } | Self::Disk { .. } => Kind::SlowDisk,
+            Self::Restarts { .. } => Kind::Restarts,
+            Self::Late { .. } => Kind::SlowNetwork,
+            Self::Silent { .. } => Kind::Silent,
+            Self::Quarantined => Kind::Quarantined,
+            Self::Snapshot { .. }
+            | Self::Probing { .. }
+            | Self::WindowFull { .. }
+            | Self::Behind { .. }
+            | Self::Applying { .. } => Kind::CatchingUp,
+        }
+    }
+
+    /// Returns what is at fault if `node` has this problem.
+    pub(crate) const fn subject(&self, node: NodeId) -> Subject {
+        match *self {
+            Self::Blocked { from, to }
+            | Self::Broken { from, to }
+            | Self::Cut { from, to, .. }
+            | Self::Link { from, to, .. } => Subject::Link { from, to },
+            _ => Subject::Member(node),
+        }
+    }
+
     /// Returns the stable name used in JSON output.
     pub(crate) const fn name(&self) -> &'static str {
         match self {

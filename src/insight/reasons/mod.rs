@@ -19,15 +19,11 @@ pub(super) mod watch_time;
 use self::entries::apply_lag;
 use self::integrity::endpoints_disagree;
 use self::links::connected_groups;
-use self::next_step::NextStep;
 use self::reason::{NodeProblem, Reason, VoterSet};
 use super::evidence::{Evidence, Presence, spare_voters, unreachable_problem};
 use super::maintenance::is_nearly_full;
-use super::verdict::{Verdict, verdict};
-use crate::model::narrate::safe;
-use crate::model::{
-    ActiveFault, AlarmKind, Cause, ClusterView, Hosting, NodeView, Operation, RunState, Target, Topic, grammar,
-};
+use super::verdict::Verdict;
+use crate::model::{ActiveFault, AlarmKind, Cause, Hosting, NodeView, Operation, RunState, Target, Topic};
 use crate::raft::{Index, NodeId, Role};
 use crate::util::time::ClusterDuration;
 
@@ -37,102 +33,52 @@ fn has_listed_endpoint(problems: &[(NodeId, NodeProblem)], broken: &NodeProblem)
     matches!(broken, NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to } if problems.iter().any(|(node, _)| node == from || node == to))
 }
 
-/// A diagnosis, with its evidence and a suggested fix.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Explanation {
-    pub reason: Reason,
-    /// The console operation that fixes the problem, if there is one.
-    pub remedy: Option<Operation>,
-    /// Advice for the operator when no console operation fixes the problem.
-    pub next_step: Option<NextStep>,
-    /// The observations that support the diagnosis, as sanitized text.
-    pub evidence: Vec<String>,
-}
-
-impl Explanation {
-    /// Returns a diagnosis without evidence or advice.
-    pub(super) const fn of(reason: Reason) -> Self {
-        Self { reason, remedy: None, next_step: None, evidence: Vec::new() }
-    }
-
-    /// Formats the reason and the suggested command as sanitized text.
-    pub(crate) fn message(&self) -> String {
-        let reason = safe(&self.reason.to_string());
-        self.remedy_line().map_or_else(|| reason.clone(), |line| format!("{reason}; try `{line}`"))
-    }
-
-    /// Formats the suggested operation as a command line.
-    pub(crate) fn remedy_line(&self) -> Option<String> {
-        self.remedy.as_ref().map(|remedy| safe(&grammar::print(remedy)))
-    }
-}
-
-/// Explains why writes are slow, stalled or of unknown status. Returns `None` if writes are
-/// healthy.
-#[must_use]
-pub fn explain(view: &ClusterView) -> Option<Explanation> {
-    let evidence = Evidence::of(view);
-    let (reason, is_stalled) = match verdict(view) {
-        Verdict::Idle | Verdict::Ok { .. } => return None,
-        Verdict::Unknown { .. }
-            if !view.nodes.is_empty() && view.nodes.iter().all(|node| node.run_state == RunState::Sealed) =>
-        {
-            (
-                Reason::NodeBehind { problems: view.nodes.iter().map(|node| (node.id, NodeProblem::Sealed)).collect() },
-                false,
-            )
-        }
-        Verdict::Unknown { .. } if evidence.is_known() || view.engine.is_traced() => (Reason::NotMeasured, false),
-        Verdict::Unknown { .. } => (evidence.explain_view_lost(), false),
-        Verdict::Slow { .. } => (evidence.explain_writes_wait(), false),
-        Verdict::Stalled { .. } => (evidence.explain_writes_wait(), true),
-    };
-    // A stall is unlikely to end by itself. If `reason` has no remedy, suggest any other remedy
-    // that applies.
-    let remedy = evidence.remedy(&reason).or_else(|| if is_stalled { evidence.any_remedy() } else { None });
-    Some(evidence.with_remedy(reason, remedy))
-}
-
-/// Diagnoses a topic. The question about writes gets the state of writes, and the problems of
-/// members that bear on it.
-#[must_use]
-pub fn diagnose_topic(view: &ClusterView, topic: Topic) -> Explanation {
-    explain_topic(view, topic).or_else(|| explain(view)).unwrap_or_else(|| {
-        let evidence = Evidence::of(view);
-        evidence.explanation(evidence.explain_healthy(verdict(view)))
-    })
-}
-
-/// Diagnoses a topic. Returns `None` if the state of the whole cluster is the answer.
-pub(super) fn explain_topic(view: &ClusterView, topic: Topic) -> Option<Explanation> {
-    let evidence = Evidence::of(view);
-    let reason = match topic {
-        Topic::Writes | Topic::Node(Target::All) => None,
-        Topic::Node(Target::Leader) => {
-            evidence.two_leaders().or_else(|| evidence.leader().and_then(|leader| evidence.explain_node(leader.id)))
-        }
-        Topic::Node(Target::Node(node)) => evidence.explain_node(node),
-        Topic::Link { from, to } => evidence.explain_link(from, to),
-        Topic::Entry(index) => evidence.explain_not_committed(index),
-        Topic::Reads => evidence.explain_reads_wait(),
-        Topic::Refusals => evidence.explain_refused(),
-        Topic::Elections => evidence.explain_leaders_change(),
-        Topic::Failures => evidence.explain_fault_tolerance(),
-        Topic::Outage => Some(evidence.explain_interrupted()),
-    };
-    Some(evidence.explanation(reason?))
-}
-
 impl Evidence<'_> {
-    /// Builds the explanation for a reason, including its remedy.
-    fn explanation(&self, reason: Reason) -> Explanation {
-        let remedy = self.remedy(&reason);
-        self.with_remedy(reason, remedy)
+    /// Returns why writes wait, or else that they work.
+    pub(super) fn reason(&self) -> &Reason {
+        self.reason.get_or_init(|| self.explain_writes())
     }
 
-    fn with_remedy(&self, reason: Reason, remedy: Option<Operation>) -> Explanation {
-        let next_step = if remedy.is_none() { self.next_step(&reason) } else { None };
-        Explanation { evidence: self.evidence_lines(&reason), reason, remedy, next_step }
+    /// Returns why writes wait, unless they work.
+    pub(super) fn obstacle(&self) -> Option<&Reason> {
+        (!self.verdict().is_healthy()).then(|| self.reason())
+    }
+
+    fn explain_writes(&self) -> Reason {
+        let nodes = &self.view.nodes;
+        let are_all_sealed = !nodes.is_empty() && nodes.iter().all(|node| node.run_state == RunState::Sealed);
+        match self.verdict() {
+            verdict @ (Verdict::Idle | Verdict::Ok { .. }) => self.explain_healthy(verdict),
+            Verdict::Unknown { .. } if are_all_sealed => {
+                Reason::NodeBehind { problems: nodes.iter().map(|node| (node.id, NodeProblem::Sealed)).collect() }
+            }
+            Verdict::Unknown { .. } if self.is_known() || self.view.engine.is_traced() => Reason::NotMeasured,
+            Verdict::Unknown { .. } => self.explain_view_lost(),
+            Verdict::Slow { .. } | Verdict::Stalled { .. } => self.explain_writes_wait(),
+        }
+    }
+
+    /// Answers a topic of `why`. Returns `None` if the reason for the state of writes is the answer.
+    pub(super) fn reason_about(&self, topic: Topic) -> Option<Reason> {
+        match topic {
+            Topic::Writes | Topic::Node(Target::All) => None,
+            Topic::Node(Target::Leader) => self.two_leaders().or_else(|| self.explain_node(self.leader()?.id)),
+            Topic::Node(Target::Node(node)) => self.explain_node(node),
+            Topic::Link { from, to } => self.explain_link(from, to),
+            Topic::Entry(index) => self.explain_not_committed(index),
+            Topic::Reads => self.explain_reads_wait(),
+            Topic::Refusals => self.explain_refused(),
+            Topic::Elections => self.explain_leaders_change(),
+            Topic::Failures => self.explain_fault_tolerance(),
+            Topic::Outage => Some(self.explain_interrupted()),
+        }
+    }
+
+    /// Returns the operation that removes the reason for the state of writes. A stall is unlikely to
+    /// end by itself, so for one, any other remedy that applies is better than none.
+    pub(super) fn remedy_for_writes(&self) -> Option<Operation> {
+        let is_stalled = matches!(self.verdict(), Verdict::Stalled { .. });
+        self.remedy(self.reason()).or_else(|| if is_stalled { self.any_remedy() } else { None })
     }
 
     fn explain_view_lost(&self) -> Reason {
@@ -222,7 +168,7 @@ impl Evidence<'_> {
                 let problems = self.symptoms(member);
                 let reason =
                     if problems.is_empty() { Reason::UpToDate { node } } else { Reason::NodeBehind { problems } };
-                return verdict(self.view).is_healthy().then_some(reason);
+                return self.verdict().is_healthy().then_some(reason);
             }
             Some(leader) => {
                 if let Some(reason) = self.explain_deposed(member, leader) {
@@ -530,7 +476,7 @@ impl Evidence<'_> {
     /// Reports which node failures would stop writes. Returns `None` if writes are already
     /// unhealthy.
     fn explain_fault_tolerance(&self) -> Option<Reason> {
-        let leader = self.leader().filter(|_| verdict(self.view).is_healthy() && self.view.knows_voters())?;
+        let leader = self.leader().filter(|_| self.verdict().is_healthy() && self.view.knows_voters())?;
         let spare = spare_voters(self.view);
         let is_critical = |node: &NodeId| self.can_acknowledge(leader, *node) && !self.survives(leader, &[*node]);
         let voters = self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node));

@@ -9,7 +9,6 @@ use super::integrity::SPLIT_STEP;
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::{Evidence, is_lost_by_peers};
 use crate::insight::maintenance::is_nearly_full;
-use crate::insight::rules::kind_of;
 use crate::model::narrate::safe;
 use crate::model::steps;
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, ElectionRules, Figure, NodeView, Repair, RunState};
@@ -230,13 +229,13 @@ impl Evidence<'_> {
         let mut joined: Option<NextStep> = None;
         let mut kinds = Vec::new();
         for (node, problem) in problems {
-            let kind = kind_of(problem);
+            let kind = problem.kind();
             if kinds.contains(&kind) {
                 continue;
             }
             let Some(mut step) = self.step_for(*node, problem) else { continue };
             kinds.push(kind);
-            let others = problems.iter().filter(|(id, other)| id != node && kind_of(other) == kind);
+            let others = problems.iter().filter(|(id, other)| id != node && other.kind() == kind);
             let others = format_node_ids(others.map(|(id, _)| id));
             let names_all = matches!(problem, NodeProblem::Excluded { kind: AlarmKind::Meeting { .. }, .. });
             if !others.is_empty() && !names_all {

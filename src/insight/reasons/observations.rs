@@ -10,7 +10,7 @@ use crate::util::units::{age, duration};
 
 impl Evidence<'_> {
     /// Returns the observations that support a diagnosis.
-    pub(super) fn evidence_lines(&self, reason: &Reason) -> Vec<String> {
+    pub(crate) fn evidence_lines(&self, reason: &Reason) -> Vec<String> {
         let mut lines = Vec::new();
         if matches!(reason, Reason::Interrupted { .. }) {
             return lines;

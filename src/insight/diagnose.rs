@@ -1,47 +1,57 @@
-//! Runs the rules, drops the findings that others explain, and sorts the rest.
+//! Diagnoses a view: runs the rules, drops the findings that others explain, and sorts the rest.
 //!
-//! Every output prints from the resulting list, so that no two of them disagree.
+//! Every output prints from the resulting [`Diagnosis`], so that no two of them disagree.
 
 use std::cmp::Reverse;
 use std::fmt::Write as _;
 
-use super::diagnose::reason::NodeProblem;
 use super::evidence::{Evidence, is_known};
-use super::finding::{Finding, Severity, Subject};
+use super::finding::{Finding, Severity, Subject, with_remedy};
 use super::group_list::SurveyResult;
-use super::kind::{Kind, Resource, Role};
-use super::rules;
+use super::kind::{Kind, Resource, Role, Trait};
+use super::reasons::next_step::NextStep;
+use super::reasons::reason::{NodeProblem, Reason};
+use super::rules::{self, Scope};
 use super::text::reason::{describe_problems, is_alike};
-use super::verdict::is_electing;
-use crate::model::{AlarmKind, ClusterView, NodeView, RunState};
+use super::verdict::{Verdict, is_electing};
+use crate::model::{AlarmKind, ClusterView, NodeView, Operation, RunState, Target, Topic};
 use crate::raft::{NodeId, format_node_ids};
+use crate::util::text::safe;
 use crate::util::time::ClusterDuration;
 
 /// The most lines of evidence for one finding. Further lines are replaced by a count.
 const EVIDENCE_MAX: usize = 8;
 
-/// What is wrong with a cluster.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Assessment {
+/// Whether a cluster accepts writes, why, and what is wrong with it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Diagnosis {
+    pub verdict: Verdict,
+    /// The reason for the verdict, or the answer to a topic.
+    pub reason: Reason,
+    /// The operation of this console that removes the reason.
+    pub remedy: Option<Operation>,
     /// The findings, the worst first.
     pub findings: Vec<Finding>,
     /// The findings that one of the others explains. Their problems are still present.
     pub explained: Vec<Finding>,
+    /// Whether the reason answers a topic.
+    pub(super) is_about_topic: bool,
 }
 
-/// Assesses a cluster. `groups` is the survey of its Raft groups, if it has several.
+/// Diagnoses a cluster. `groups` is the survey of its Raft groups, if it has several.
 #[must_use]
-pub fn assess(view: &ClusterView, groups: Option<&SurveyResult>) -> Assessment {
-    let mut found = rules::run(&Evidence::of(view));
+pub fn diagnose(view: &ClusterView, groups: Option<&SurveyResult>) -> Diagnosis {
+    let evidence = Evidence::of(view);
+    let mut found = rules::run(&evidence, Scope::Session);
     found.retain(|finding| !is_in_doubt(finding, view));
     if let Some(groups) = groups {
-        rules::groups::add(&mut found, view, groups);
+        rules::groups::add(&mut found, &evidence, groups);
     }
-    let mut assessment = Assessment::of(found);
+    let mut diagnosis = Diagnosis::of(&evidence, found);
     if let Some(Ok(list)) = groups {
-        rules::groups::add_transfers(&mut assessment.findings, list, view);
+        rules::groups::add_transfers(&mut diagnosis.findings, list, view);
     }
-    assessment
+    diagnosis
 }
 
 /// Whether the session has yet to confirm a finding.
@@ -49,9 +59,16 @@ pub(super) fn is_in_doubt(finding: &Finding, view: &ClusterView) -> bool {
     finding.confirm_after > ClusterDuration::ZERO && view.doubts.contains_key(&finding.members().first().copied())
 }
 
-impl Assessment {
-    pub(super) fn of(found: Vec<Finding>) -> Self {
-        let mut assessment = Self::without_symptoms(found);
+impl Diagnosis {
+    /// Returns a diagnosis that has no findings yet.
+    pub(super) const fn new(verdict: Verdict, reason: Reason) -> Self {
+        Self { verdict, reason, remedy: None, findings: Vec::new(), explained: Vec::new(), is_about_topic: false }
+    }
+
+    pub(super) fn of(evidence: &Evidence<'_>, found: Vec<Finding>) -> Self {
+        let mut assessment = Self::new(evidence.verdict(), evidence.reason().clone());
+        assessment.remedy = evidence.remedy_for_writes();
+        assessment.add_without_symptoms(found);
         assessment.join_alike();
         assessment.name_slow_disks();
         for finding in &mut assessment.findings {
@@ -63,18 +80,57 @@ impl Assessment {
         assessment
     }
 
+    /// Narrows the diagnosis to a topic of `why`, unless the state of writes answers that.
+    #[must_use]
+    pub fn about(mut self, view: &ClusterView, topic: Topic) -> Self {
+        let evidence = Evidence::of(view);
+        let Some(reason) = evidence.reason_about(topic) else { return self };
+        let member = match topic {
+            Topic::Node(Target::Node(node)) => Some(node),
+            Topic::Node(Target::Leader) => view.leader().map(|leader| leader.id),
+            _ => None,
+        };
+        self.findings.retain(|finding| member.is_some_and(|id| finding.members().contains(&id)));
+        Self { remedy: evidence.remedy(&reason), reason, is_about_topic: true, ..self }
+    }
+
+    /// Returns the finding with which an answer begins. Without one, it begins with the reason.
+    pub(crate) fn lead(&self) -> Option<&Finding> {
+        let begins_with_reason = if self.is_about_topic {
+            !self.reason.is_healthy()
+        } else {
+            // A cluster that has shrunk to two members has probably lost one, which comes first.
+            self.verdict.is_healthy() && self.findings.iter().all(|it| it.is_note() && it.kind != Kind::MemberCount)
+        };
+        if begins_with_reason { None } else { self.findings.first() }
+    }
+
+    /// Returns the operation that fixes what an answer begins with.
+    pub(crate) fn fix(&self) -> Option<&Operation> {
+        self.lead().map_or(&self.remedy, |lead| &lead.remedy).as_ref()
+    }
+
+    /// Returns the advice for the reason, unless it has a remedy.
+    pub(crate) fn step(&self, view: &ClusterView) -> Option<NextStep> {
+        if self.remedy.is_some() { None } else { Evidence::of(view).next_step(&self.reason) }
+    }
+
+    /// Formats the reason and its remedy as sanitized text.
+    pub(crate) fn message(&self) -> String {
+        with_remedy(&safe(&self.reason.to_string()), self.remedy.as_ref())
+    }
+
     /// Sorts the findings, and turns each one that a worse one explains into evidence for that.
-    fn without_symptoms(mut found: Vec<Finding>) -> Self {
+    fn add_without_symptoms(&mut self, mut found: Vec<Finding>) {
         found.sort_by_key(|finding| (Reverse(finding.severity), finding.kind));
-        let mut assessment = Self::default();
         // For each explained finding, the position of the listed one that stands for it.
         let mut owners: Vec<usize> = Vec::new();
         for finding in found {
-            let listed = assessment.findings.iter().zip(0..);
-            let mut earlier = listed.chain(assessment.explained.iter().zip(owners.iter().copied()));
+            let listed = self.findings.iter().zip(0..);
+            let mut earlier = listed.chain(self.explained.iter().zip(owners.iter().copied()));
             let Some((cause, owner)) = earlier.find(|(cause, _)| states(cause, &finding) || explains(cause, &finding))
             else {
-                assessment.findings.push(finding);
+                self.findings.push(finding);
                 continue;
             };
             // A side effect may be on any member, so it says nothing about this one.
@@ -82,12 +138,11 @@ impl Assessment {
             if is_relevant {
                 let adds_text = finding.evidence.is_empty() && (finding.alarm.is_some() || !finding.kind.impairs());
                 let lines = if adds_text { vec![finding.text.clone()] } else { finding.evidence.clone() };
-                assessment.findings[owner].add_evidence(lines);
+                self.findings[owner].add_evidence(lines);
             }
-            assessment.explained.push(finding);
+            self.explained.push(finding);
             owners.push(owner);
         }
-        assessment
     }
 
     /// A starved process makes its syncs look slow, and a slow disk can keep a process waiting. The
@@ -171,8 +226,8 @@ impl Assessment {
 
 /// Whether `one` already says what `other` says.
 fn states(one: &Finding, other: &Finding) -> bool {
-    let names_it = |(node, problem): &_| {
-        rules::kind_of(problem) == other.kind && rules::subject_of(*node, problem) == other.subjects[0]
+    let names_it = |(node, problem): &(NodeId, NodeProblem)| {
+        problem.kind() == other.kind && problem.subject(*node) == other.subjects[0]
     };
     let is_same = (one.kind, &one.subjects) == (other.kind, &other.subjects) && one.alarm == other.alarm;
     is_same || one.problems.iter().any(names_it)
@@ -185,7 +240,7 @@ pub(super) fn explains(cause: &Finding, symptom: &Finding) -> bool {
     }
     // The verdict on writes stands for the problems that it names.
     for (node, problem) in &cause.problems {
-        if rules::kind_of(problem).explains(symptom.kind) && symptom.members().contains(node) {
+        if problem.kind().explains(symptom.kind) && symptom.members().contains(node) {
             return true;
         }
     }
@@ -209,7 +264,7 @@ pub(super) fn explains(cause: &Finding, symptom: &Finding) -> bool {
     // A partition is made of links that are down.
     if cause.kind == Kind::WritesStalled
         && cause.resource == Some(Resource::Network)
-        && matches!(symptom.kind, Kind::LinkFault | Kind::LinkDown | Kind::Isolated | Kind::Silent | Kind::NoLeader)
+        && symptom.kind.is(Trait::Partition)
     {
         return true;
     }

@@ -3,10 +3,9 @@
 
 use std::time::Duration;
 
-use super::explain;
 use super::reason::Reason;
 use crate::insight::evidence::{Evidence, Presence};
-use crate::insight::verdict::{Verdict, verdict};
+use crate::insight::verdict::Verdict;
 use crate::model::lag_trend::LAG_MIN;
 use crate::model::timing::{FINDING_LEADER, LEADERLESS_STALL, SLOW_WRITES};
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
@@ -39,7 +38,7 @@ pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration)
     let evidence = Evidence::of(view);
     let timeouts = |timeouts| view.pace.to_real(evidence.timeouts(timeouts));
     if !view.is_polled() {
-        return match explain(view).map(|explanation| explanation.reason) {
+        return match evidence.obstacle() {
             Some(Reason::Electing { .. } | Reason::NoLeader { .. } | Reason::LeaderNotReporting { .. }) => {
                 let limit = ELECTION_WAIT_MIN.max(view.pace.to_real(evidence.max_election_timeout));
                 Some(Wait { what: ELECTION, limit })
@@ -65,7 +64,7 @@ pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration)
         leader.is_some_and(|leader| !leader.indirect().is_out_of_reach || !evidence.has_peer_contact(leader));
     let is_sealed_member_counted = crate::insight::count_up(view) == Some(view.nodes.len())
         && view.alarms.iter().any(|alarm| matches!(alarm.kind, AlarmKind::Endpoint { cause: Cause::Sealed, .. }));
-    let (what, limit) = match verdict(view) {
+    let (what, limit) = match evidence.verdict() {
         _ if !evidence.is_known() => return None,
         Verdict::Stalled { .. } => return None,
         Verdict::Unknown { .. } if evidence.commit_source().is_none() => (ELECTION, timeouts(LEADERLESS_STALL)),

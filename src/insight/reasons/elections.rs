@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 
-use super::explain;
 use super::reason::{NodeProblem, Reason};
 use crate::insight::evidence::Evidence;
 use crate::insight::outages::{is_transfer, outage_cause};
@@ -263,7 +262,6 @@ struct Leadership {
 }
 
 fn interrupted(outage: OutagePhases, view: &ClusterView) -> Reason {
-    let explanation =
-        explain(view).map_or(Reason::NoLeader { not_reporting: Vec::new() }, |explanation| explanation.reason);
+    let explanation = Evidence::of(view).obstacle().cloned().unwrap_or(Reason::NoLeader { not_reporting: Vec::new() });
     Reason::Interrupted { outage, cause: Box::new(explanation) }
 }
