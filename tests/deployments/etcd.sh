@@ -51,6 +51,13 @@ restore() {
   mv "d$1/new/member" "d$1"
 }
 
+# restore_as_in_guide MEMBER FILE: runs the command of the section to which `why` points.
+restore_as_in_guide() {
+  local command
+  command=$(sed -n 's/^\$ \(etcdutl snapshot restore .*\)/\1/p' "$TABLES/../../docs/guide/etcd.md")
+  eval "$(sed "s#FILE#$2#; s#DIR#d$1#; s#NAME#m$1#; s#PEER_URL#$(peer_url "$1")#; s#MEMBERS#$founders#; s#TOKEN#second#" <<<"${command:?}")"
+}
+
 # Restores the cluster, but $F from an older backup than the others.
 diverge() {
   ctl "$L" snapshot save old.db

@@ -10,10 +10,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::forward::{self, Forward};
 use super::pod::Pod;
+use super::pod_status::PodStatus;
 use super::{DialError, KubeCluster, ROUTE_TIMEOUT, bare_host, kubectl, port};
-use crate::model::PodTrouble;
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::exchange::Member;
+use crate::model::{ConnectFailure, PodTrouble};
 use crate::session::launcher::Pods;
 use crate::transport::net::{Net as _, Tcp, Wire};
 use crate::util::sync::lock;
@@ -125,7 +126,11 @@ impl Kube {
 
     /// Returns the shell command that prints the recent logs of these pods.
     pub fn logs_command(&self) -> String {
-        format!("kubectl logs {} -l {} --prefix --tail=5000", self.flags(), shell_word(&self.selector.labels))
+        format!(
+            "kubectl logs {} -l {} --prefix --tail=5000 --ignore-errors",
+            self.flags(),
+            shell_word(&self.selector.labels)
+        )
     }
 
     /// Says which pods do not run, and what to do about the first. Returns `None` if all run.
@@ -245,21 +250,40 @@ impl Kube {
     /// Returns the failure of the forward to `address`, after a connection through it was lost.
     pub(super) async fn check(self: &Arc<Self>, address: &str, lost_at: Instant) -> Result<(), DialError> {
         sleep(REPORT_DELAY).await;
-        if self.pods_at(address).is_empty() && self.is_absent(address, lost_at).await? {
+        if self.pods_at(address).is_empty() {
+            self.list_since(lost_at).await?;
+        }
+        if self.pods_at(address).is_empty() {
             let PodSelector { namespace, labels } = &self.selector;
             return Err(DialError::refused(format!("no pod in {namespace} that matches {labels} has this address")));
         }
-        self.forward(address)?.local_port().await.map(drop)
+
+        // A forward to a dead node may hang, so the list is asked before it as well as after it.
+        self.check_node(address)?;
+        let Err(error) = self.forward(address)?.local_port().await else { return Ok(()) };
+        if error.failure == ConnectFailure::Route && self.list_since(lost_at).await.is_ok() {
+            self.check_node(address)?;
+        }
+        Err(error)
     }
 
-    /// Whether no pod has `address`. A list from long before the loss may only lack a new pod.
-    async fn is_absent(&self, address: &str, lost_at: Instant) -> Result<bool, DialError> {
+    /// Fails if the pod at `address` is on a node that Kubernetes has lost.
+    fn check_node(&self, address: &str) -> Result<(), DialError> {
+        match self.pod(address).and_then(|pod| pod.status) {
+            Some(PodStatus::NodeLost { node }) => {
+                Err(DialError::refused(format!("its Kubernetes node {node} is down")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Lists the pods again, if the list is from long before a loss.
+    async fn list_since(&self, lost_at: Instant) -> Result<(), DialError> {
         let mut listing = self.listing.lock().await;
         if listing.ended_at + LIST_INTERVAL < lost_at {
             *listing = self.list_again().await;
         }
-        listing.result.clone()?;
-        Ok(self.pods_at(address).is_empty())
+        listing.result.clone()
     }
 }
 

@@ -28,7 +28,7 @@ impl Pod {
         let other_ips = status["podIPs"].as_array().into_iter().flatten().skip(1).filter_map(|it| text(&it["ip"]));
         Some(Self {
             ips: text(&status["podIP"]).into_iter().chain(other_ips).collect(),
-            status: PodStatus::parse(status),
+            status: PodStatus::parse(status, &spec["nodeName"]),
             namespace: namespace.to_owned(),
             hostname: text(&spec["hostname"]).unwrap_or_else(|| name.clone()),
             subdomain: text(&spec["subdomain"]),

@@ -1,6 +1,6 @@
 //! Reads from the pod list why a pod does not run, and how its container last exited.
 
-use std::fmt::Write as _;
+use std::fmt;
 
 use serde_json::Value;
 
@@ -10,15 +10,31 @@ use crate::util::text::{clip, safe, shell_word};
 const WORD_CHARS_MAX: usize = 64;
 
 #[derive(Clone, Debug)]
-pub(super) struct PodStatus {
-    is_running: bool,
-    /// Kubernetes' word for why it does not run, such as `CrashLoopBackOff` or `Unschedulable`.
+pub(super) enum PodStatus {
+    /// The pod is listed as running, but its node has stopped reporting.
+    NodeLost {
+        node: String,
+    },
+    /// Kubernetes' word for why the whole pod does not run, such as `Unschedulable`.
+    Stopped {
+        reason: String,
+    },
+    Failing(Vec<FailingContainer>),
+    /// The pod runs again after this exit.
+    Restarted(ContainerExit),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct FailingContainer {
+    name: String,
+    /// Why it waits, such as `CrashLoopBackOff`.
     reason: Option<String>,
+    /// Its last exit, if that is why it does not run.
     exit: Option<ContainerExit>,
 }
 
 #[derive(Clone, Debug)]
-struct ContainerExit {
+pub(super) struct ContainerExit {
     container: String,
     code: i64,
     reason: Option<String>,
@@ -46,62 +62,104 @@ impl ContainerExit {
     }
 }
 
+impl fmt::Display for ContainerExit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "last ended with exit code {}", self.code)?;
+        if let Some(reason) = &self.reason {
+            write!(f, " ({reason})")?;
+        }
+        self.time.as_ref().map_or(Ok(()), |time| write!(f, " at {time}"))
+    }
+}
+
+impl FailingContainer {
+    fn parse(container: &Value) -> Option<Self> {
+        let state = &container["state"];
+        if !state["waiting"].is_object() && !state["terminated"].is_object() {
+            return None;
+        }
+        // A container that cannot be created still lists how its predecessor ended.
+        let reason = word(&state["waiting"]["reason"]);
+        let has_exited = reason.as_deref().is_none_or(|reason| reason == "CrashLoopBackOff");
+        let exit = if has_exited { ContainerExit::parse(container) } else { None };
+        Some(Self { name: word(&container["name"])?, reason, exit })
+    }
+
+    fn summary(&self) -> String {
+        let state = self.reason.iter().map(|reason| format!("waits ({reason})"));
+        let parts: Vec<_> = state.chain(self.exit.iter().map(ToString::to_string)).collect();
+        format!("its container {} {}", self.name, if parts.is_empty() { "waits".into() } else { parts.join(" and ") })
+    }
+
+    fn step(&self, pod: &str, flags: &str) -> String {
+        let Self { name, exit: Some(exit), .. } = self else { return describe_step(pod, flags) };
+        if exit.reason.as_deref() == Some("OOMKilled") {
+            return format!("raise the memory limit of the container {name} in the pod {pod}, which was OOMKilled");
+        }
+        let logs = format!("kubectl logs {flags} {} -c {}", shell_word(pod), shell_word(name));
+        format!("find out why the pod {pod} ends with exit code {}: run `{logs} | raft-tui logs`", exit.code)
+    }
+}
+
+fn describe_step(pod: &str, flags: &str) -> String {
+    format!("find out why the pod {pod} is not running: run `kubectl describe pod {flags} {}`", shell_word(pod))
+}
+
+/// When a node stops reporting, Kubernetes marks its pods as not ready, and later evicts them. It leaves
+/// the rest of their status as the node last wrote it, and so ready containers give that away.
+fn is_node_lost(status: &Value) -> bool {
+    let condition = |name: &str| list(&status["conditions"]).find(|it| it["type"] == name).unwrap_or(&Value::Null);
+    let ready = condition("Ready");
+    let is_marked = ready["status"] == "False" && ready["reason"] != "ReadinessGatesNotReady";
+    (is_marked && condition("ContainersReady")["status"] == "True")
+        || condition("DisruptionTarget")["reason"] == "DeletionByTaintManager"
+}
+
 impl PodStatus {
-    /// Returns `None` if the pod's `status` shows nothing wrong.
-    pub(super) fn parse(status: &Value) -> Option<Self> {
+    /// Returns `None` if the pod's `status` shows nothing wrong. `node` is the name of its node.
+    pub(super) fn parse(status: &Value, node: &Value) -> Option<Self> {
+        if is_node_lost(status) {
+            return Some(Self::NodeLost { node: word(node)? });
+        }
         let unscheduled =
             list(&status["conditions"]).find(|it| it["type"] == "PodScheduled" && it["status"] == "False");
-        let of_pod = word(&status["reason"]).or_else(|| word(&unscheduled?["reason"]));
-        if of_pod.is_some() {
-            return Some(Self { is_running: false, reason: of_pod, exit: None });
+        if let Some(reason) = word(&status["reason"]).or_else(|| word(&unscheduled?["reason"])) {
+            return Some(Self::Stopped { reason });
         }
-        let unfinished = list(&status["initContainerStatuses"]).filter(|it| it["state"]["terminated"]["exitCode"] != 0);
-        for container in unfinished.chain(list(&status["containerStatuses"])) {
-            let state = &container["state"];
-            if state["waiting"].is_object() || state["terminated"].is_object() {
-                let reason = word(&state["waiting"]["reason"]);
-                return Some(Self { is_running: false, reason, exit: ContainerExit::parse(container) });
-            }
+
+        // While one container of the initialization fails, all later ones wait for it.
+        let mut unfinished =
+            list(&status["initContainerStatuses"]).filter(|it| it["state"]["terminated"]["exitCode"] != 0);
+        let failing: Vec<_> = match unfinished.find_map(FailingContainer::parse) {
+            Some(container) => vec![container],
+            None => list(&status["containerStatuses"]).filter_map(FailingContainer::parse).collect(),
+        };
+        if !failing.is_empty() {
+            return Some(Self::Failing(failing));
         }
         let exits = list(&status["containerStatuses"]).filter_map(ContainerExit::parse);
-        let latest = exits.max_by(|one, other| one.time.cmp(&other.time))?;
-        Some(Self { is_running: true, reason: None, exit: Some(latest) })
+        exits.max_by(|one, other| one.time.cmp(&other.time)).map(Self::Restarted)
     }
 
     /// `flags` select the pod's cluster and namespace for `kubectl`.
     pub(super) fn trouble(&self, pod: &str, flags: &str) -> PodTrouble {
         let pod = safe(pod);
-        let mut summary = format!("the pod {pod} is {}", if self.is_running { "running" } else { "not running" });
-        if let Some(reason) = &self.reason {
-            let _ = write!(summary, " ({reason})");
-        }
-        if let Some(ContainerExit { container, code, reason, time }) = &self.exit {
-            let _ = write!(summary, "; its container {container} last ended with exit code {code}");
-            if let Some(reason) = reason {
-                let _ = write!(summary, " ({reason})");
+        let (state, step) = match self {
+            Self::NodeLost { node } => {
+                let describe = format!("kubectl describe node {flags} {}", shell_word(node));
+                let step = format!("bring back the Kubernetes node {node} of the pod {pod}: run `{describe}`");
+                (format!("is on the node {node}, which has stopped reporting"), Some(step))
             }
-            if let Some(time) = time {
-                let _ = write!(summary, " at {time}");
+            Self::Stopped { reason } => (format!("is not running ({reason})"), Some(describe_step(&pod, flags))),
+            Self::Failing(containers) => {
+                let summaries: Vec<_> = containers.iter().map(FailingContainer::summary).collect();
+                let mut steps: Vec<_> = containers.iter().map(|container| container.step(&pod, flags)).collect();
+                steps.dedup();
+                (format!("is not running; {}", summaries.join("; ")), Some(steps.join(". Also ")))
             }
-        }
-        PodTrouble { summary, step: (!self.is_running).then(|| self.step(&pod, flags)) }
-    }
-
-    fn step(&self, pod: &str, flags: &str) -> String {
-        let name = shell_word(pod);
-        match &self.exit {
-            Some(exit) if exit.reason.as_deref() == Some("OOMKilled") => {
-                format!(
-                    "raise the memory limit of the container {} in the pod {pod}, which was OOMKilled",
-                    exit.container
-                )
-            }
-            Some(ContainerExit { container, code, .. }) => format!(
-                "find out why the pod {pod} ends with exit code {code}: run `kubectl logs {flags} {name} -c {} | raft-tui logs`",
-                shell_word(container)
-            ),
-            None => format!("find out why the pod {pod} is not running: run `kubectl describe pod {flags} {name}`"),
-        }
+            Self::Restarted(exit) => (format!("is running; its container {} {exit}", exit.container), None),
+        };
+        PodTrouble { summary: format!("the pod {pod} {state}"), step }
     }
 }
 
@@ -112,7 +170,7 @@ mod tests {
     use super::*;
 
     fn trouble(status: &Value) -> Option<PodTrouble> {
-        Some(PodStatus::parse(status)?.trouble("db-1", "-n lab"))
+        Some(PodStatus::parse(status, &json!("w1"))?.trouble("db-1", "-n lab"))
     }
 
     fn container(name: &str, state: &Value, last_state: &Value) -> Value {
@@ -130,8 +188,28 @@ mod tests {
         for (status, summary, step) in [
             (
                 json!({"containerStatuses": [sidecar, container("db", &backs_off, &killed)]}),
-                "(CrashLoopBackOff); its container db last ended with exit code 137 (OOMKilled)",
+                "its container db waits (CrashLoopBackOff) and last ended with exit code 137 (OOMKilled)",
                 "raise the memory limit of the container db",
+            ),
+            (
+                json!({"containerStatuses": [container("agent", &backs_off, &failed), container("db", &backs_off, &killed)]}),
+                "exit code 76 (Error); its container db waits",
+                "-c agent | raft-tui logs`. Also raise the memory limit of the container db",
+            ),
+            (
+                json!({"containerStatuses": [container("db", &json!({"waiting": {"reason": "ImagePullBackOff"}}), &killed)]}),
+                "its container db waits (ImagePullBackOff)",
+                "kubectl describe pod",
+            ),
+            (
+                json!({"conditions": [{"type": "Ready", "status": "False"}, {"type": "ContainersReady", "status": "True"}]}),
+                "is on the node w1, which has stopped reporting",
+                "`kubectl describe node -n lab w1`",
+            ),
+            (
+                json!({"conditions": [{"type": "DisruptionTarget", "reason": "DeletionByTaintManager"}]}),
+                "node w1",
+                "node w1",
             ),
             (
                 json!({"containerStatuses": [container("db", &failed, &killed)]}),
@@ -153,6 +231,17 @@ mod tests {
             let trouble = trouble(&status).unwrap();
             assert!(trouble.summary.contains(summary), "{trouble:?}");
             assert!(trouble.step.as_ref().unwrap().contains(step), "{trouble:?}");
+        }
+    }
+
+    #[test]
+    fn pod_that_its_own_node_calls_unready_is_not_on_a_lost_node() {
+        for (reason, containers) in [("ContainersNotReady", "False"), ("ReadinessGatesNotReady", "True")] {
+            let ready = json!({"type": "Ready", "status": "False", "reason": reason});
+            assert_eq!(
+                trouble(&json!({"conditions": [ready, {"type": "ContainersReady", "status": containers}]})),
+                None
+            );
         }
     }
 

@@ -102,15 +102,8 @@ pub(super) fn procedures(options: &EngineOptions) -> Vec<Procedure> {
         ),
         Procedure::new(
             Repair::Recover,
-            "get etcdutl 3.5.10 or later (for etcd 3.4, etcdctl 3.4.27 or later), and back up {node}, which has the highest commit index of the reachable members, with \
-             `raft-tui snapshot save FILE --access operator --arm recovery`. If that fails, stop {node}, copy its member/snap/db, and add --skip-hash-check below. Then stop all members \
-             and Kubernetes API servers, and move each member's data directory DIR and any --wal-dir aside. Restore every member from that \
-             one file, with its own NAME and PEER_URL, and add its --wal-dir if it has one. MEMBERS is the same for all, and lists NAME=PEER_URL of every member, \
-             separated by commas. TOKEN is also the same for all: a word that no earlier cluster or restore has used, which \
-             keeps out a member that returns with its old data: `etcdutl snapshot restore FILE --data-dir DIR --name NAME \
-             --initial-advertise-peer-urls PEER_URL --initial-cluster MEMBERS --initial-cluster-token TOKEN \
-             --bump-revision 1000000000 --mark-compacted`. \
-             Give DIR its former owner, and start the members as usual. Writes that had not reached {node} are lost",
+            "back up {node}, which has the highest commit index of the reachable members, with \
+             `raft-tui snapshot save FILE --access operator --arm recovery`, and follow \"Restore a backup\" in docs/guide/etcd.md",
             None,
         ),
         Procedure::new(

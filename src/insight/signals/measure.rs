@@ -168,8 +168,10 @@ pub(super) fn outcomes(
         let Some(mut measured) = values.get(&node.id).copied() else { continue };
         let applies = match signal.when {
             When::Always => true,
+            // Connections are also lost to a firewall, behind which the process may run on.
             When::Restarted => {
-                past.members.get(&engine_id(node)).is_some_and(|member| member.has_restarted_within(now, WINDOW))
+                node.is_running()
+                    && past.members.get(&engine_id(node)).is_some_and(|member| member.has_restarted_within(now, WINDOW))
             }
         };
         let others = values.iter().filter(|(other, _)| **other != node.id);

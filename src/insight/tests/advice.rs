@@ -82,7 +82,7 @@ fn member_that_peers_call_active_is_frozen_if_its_leader_receives_nothing() {
 fn recovery_is_not_offered_while_a_majority_is_intact() {
     for (engine, command) in [
         (None, "recover the cluster from n1"),
-        (Some(&etcd::ENGINE), "--bump-revision 1000000000 --mark-compacted"),
+        (Some(&etcd::ENGINE), "docs/guide/etcd.md"),
         (Some(&vault::ENGINE), "peers.json"),
         (Some(&nomad::ENGINE), "peers.json"),
     ] {

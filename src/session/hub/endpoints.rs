@@ -40,11 +40,19 @@ pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, en
         alarms.extend(unconnected_followers(open, leader));
         return alarms;
     }
-    // If the members are known, problems are reported per member. The alarms below name an address
-    // instead, so they are needed only while the members are unknown.
-    if open.iter().any(|node| node.configuration().is_some() && node.id().is_some()) {
-        return Vec::new();
+    // Without a leader, the longest member list tells who belongs. New servers that wait outside it
+    // may have been meant to replace a lost majority.
+    let mut witnesses = open.iter().filter(|node| node.configuration().is_some() && node.id().is_some()).peekable();
+    if witnesses.peek().is_some() {
+        let live = witnesses.filter(|node| node.is_live() && node.polled().is_some());
+        let Some(witness) = live.max_by_key(|node| node.configuration().map(|it| it.voters().len())) else {
+            return Vec::new();
+        };
+        let endpoints = open.iter().filter(|node| listed.contains(&node.address));
+        return endpoints.filter_map(|endpoint| outside(endpoint, witness, open, engine)).collect();
     }
+
+    // While the members are unknown, problems are reported by address.
     let any_member = open.iter().find_map(|node| Some(node.snapshot.identity.as_ref()?.node));
     let reported = |endpoint: &Node| match &endpoint.snapshot.connection {
         ConnectionState::Lost { failure: Some(ConnectFailure::Reported(cause)), message: reason, .. }
@@ -58,7 +66,8 @@ pub(super) fn alarms(open: &[Node], listed: &[String], leader: Option<&Node>, en
     open.iter().filter_map(reported).collect()
 }
 
-/// Returns an alarm if an endpoint given by the user is not in the leader's member list.
+/// Returns an alarm if an endpoint given by the user is not in the member list of `leader`, or of
+/// the member that stands in for it.
 fn outside(endpoint: &Node, leader: &Node, open: &[Node], engine: &EngineInfo) -> Option<Alarm> {
     let address = &endpoint.address;
     let members = leader.configuration()?;
