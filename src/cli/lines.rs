@@ -20,8 +20,9 @@ use crate::insight::report::status::StatusDocument;
 use crate::insight::report::table::{LastColumns, table, table_with};
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::grammar::Grammar;
+use crate::model::kind::{Kind, Trait};
 use crate::model::narrate::{self, describe_event, safe, severity};
-use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, RefusalCode};
+use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, RefusalCode, RunState};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 use crate::tui::glyphs::{self, Glyphs};
@@ -88,15 +89,9 @@ impl LineFormat {
         }
     }
 
-    /// Formats an event, or returns `None` if the event is not shown. `returned` describes a node that
-    /// is running again, and `unix_time` is the wall-clock time.
-    pub(crate) fn event(
-        self,
-        cluster_event: &ClusterEvent,
-        returned: Option<String>,
-        unix_time: Option<UnixTime>,
-    ) -> Option<String> {
-        let text = describe_event(cluster_event).or(returned)?;
+    /// Formats an event, or returns `None` if the event is not shown. `unix_time` is the wall-clock time.
+    pub(crate) fn event(self, cluster_event: &ClusterEvent, unix_time: Option<UnixTime>) -> Option<String> {
+        let text = describe_event(cluster_event)?;
         Some(match self {
             Self::Text | Self::AsciiText => format!("{} {}", clock(cluster_event.at), self.transliterate(&text)),
             Self::Json => {
@@ -106,6 +101,11 @@ impl LineFormat {
                     }
                     ClusterEventKind::RunState { node, run_state } => (Some(*node), None, run_state.name().to_owned()),
                     ClusterEventKind::Note { node, .. } => (Some(*node), None, "note".to_owned()),
+                    ClusterEventKind::Finding { node, kind, lasted: Some(_), .. }
+                        if Kind::named(kind).is_some_and(|kind| kind.is(Trait::RunState)) =>
+                    {
+                        (*node, None, RunState::Running.name().to_owned())
+                    }
                     ClusterEventKind::Finding { node, .. } => (*node, None, "note".to_owned()),
                     ClusterEventKind::Polled { node, .. } => (Some(*node), None, "polled".to_owned()),
                     ClusterEventKind::Applied { node, index, .. } => (Some(*node), None, format!("applied {index}")),

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::lines::LineFormat;
-use crate::model::narrate::{ElectionRetry, Returns, describe_event, election_retry};
+use crate::model::narrate::{ElectionRetry, describe_event, election_retry};
 use crate::model::{ClusterEvent, ClusterEventKind};
 use crate::raft::{NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
@@ -47,18 +47,17 @@ impl Series {
 #[derive(Debug)]
 pub(crate) struct EventCollapser {
     form: LineFormat,
-    returns: Returns,
     series: BTreeMap<(NodeId, ElectionRetry), Series>,
 }
 
 impl EventCollapser {
     pub(crate) const fn new(form: LineFormat) -> Self {
-        Self { form, returns: Returns::new(), series: BTreeMap::new() }
+        Self { form, series: BTreeMap::new() }
     }
 
     /// Returns the lines to print for an event. `unix_time` is the wall-clock time, if known.
     pub(crate) fn lines(&mut self, event: &ClusterEvent, unix_time: Option<UnixTime>) -> Vec<String> {
-        let line = self.form.event(event, self.returns.describe(event), unix_time);
+        let line = self.form.event(event, unix_time);
         if self.form == LineFormat::Json {
             return line.into_iter().collect();
         }

@@ -108,6 +108,8 @@ pub struct AttachSpec {
     pub is_client: bool,
     /// Whether to subscribe to node events.
     pub follow_events: bool,
+    /// Starts the session's clock. By default, that keeps running while the machine is suspended.
+    pub clock: fn() -> ClusterClock,
     /// Whether to read the nodes' journals even if `follow_events` is off.
     pub reads_journals: bool,
     /// Whether to mask the values of commands in events. `None` masks them unless `token_file`
@@ -170,6 +172,7 @@ impl AttachSpec {
             client_timeout_ticks: 200,
             is_client: false,
             follow_events: true,
+            clock: || ClusterClock::new(1, 1),
             reads_journals: false,
             mask_values: None,
             commands: None,
@@ -245,8 +248,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     } else {
         "Check that a node is running there, and that this is its control address".to_owned()
     };
-    let launcher =
-        RemoteCluster { dial, route: spec.route.clone(), addresses: spec.addresses, clock: ClusterClock::new(1, 1) };
+    let launcher = RemoteCluster { dial, route: spec.route.clone(), addresses: spec.addresses, clock: (spec.clock)() };
     let mut hub = Hub::new(hub, Box::new(launcher));
     hub.fall_back_to(&spec.fallback_addresses).await;
     hub.wait_for_first_response(spec.extra_time).await.map_err(|error| match error {

@@ -127,6 +127,7 @@ impl<'a> Evidence<'a> {
             && self.reporting().next().is_some()
             && !self.is_hidden_by_route()
             && !self.is_still_connecting()
+            && !self.is_connecting_again()
             && self.view.session.lockout.is_none()
     }
 
@@ -150,6 +151,16 @@ impl<'a> Evidence<'a> {
         awaits_majority || view.nodes.iter().filter_map(|node| node.leader).any(is_awaited)
     }
 
+    /// Whether a console that had lost all members has heard again from only a minority. Those may be
+    /// the ones that are cut off, and connections come back one by one.
+    fn is_connecting_again(&self) -> bool {
+        const RECONNECTING_TIME: ClusterDuration = ClusterDuration::from_secs(6);
+        let view = self.view;
+        let is_known = |node: &NodeView| self.is_reporting(node) || node.failure() == Some(ConnectFailure::Refused);
+        view.history.blind_at.is_some_and(|at| view.now < at + RECONNECTING_TIME)
+            && !view.members.is_majority(|voter| view.node(voter).is_some_and(is_known))
+    }
+
     /// Whether a failed route leaves too few members in sight to judge the cluster.
     fn is_hidden_by_route(&self) -> bool {
         let is_visible = |voter| self.view.node(voter).is_none_or(|node| route_error(node).is_none());
@@ -169,6 +180,18 @@ impl<'a> Evidence<'a> {
     /// Returns the cluster time between the node's report and the newest report of any node.
     pub(super) fn report_lag(&self, node: &NodeView) -> ClusterDuration {
         self.to_cluster(self.real_report_lag(node))
+    }
+
+    /// Like [`Self::report_lag`], but only since a follower last heard from the node. If one has, it is
+    /// the report that is late, and not the node.
+    fn unheard_lag(&self, node: &NodeView) -> ClusterDuration {
+        let mut lag = self.report_lag(node);
+        for follower in self.view.nodes.iter().filter(|it| it.id != node.id && it.leader == Some(node.id)) {
+            if let (Some(since), None) = (follower.vitals.since_leader, &follower.vitals.polling) {
+                lag = lag.min(since + self.report_lag(follower));
+            }
+        }
+        lag
     }
 
     /// Whether a node's last report is current. A single failed poll invalidates a polled report.
@@ -208,7 +231,7 @@ impl<'a> Evidence<'a> {
         let silence = leader.follower(node)?.silence?;
         // Add the time since the leader's report, unless the leader is polled. Messages may have
         // arrived since the last poll.
-        let since = if leader.vitals.polling.is_some() { ClusterDuration::ZERO } else { self.report_lag(leader) };
+        let since = if leader.vitals.polling.is_some() { ClusterDuration::ZERO } else { self.unheard_lag(leader) };
         Some(silence + since)
     }
 
@@ -216,7 +239,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn since_leader(&self) -> Option<ClusterDuration> {
         let since = |node: &NodeView| {
             let since = node.vitals.since_leader?;
-            Some(since + self.report_lag(node))
+            Some(since + self.unheard_lag(node))
         };
         // For a follower, use the report of its leader if possible. That report is more accurate,
         // even if the leader has since stepped down.
@@ -231,7 +254,7 @@ impl<'a> Evidence<'a> {
     pub(super) fn uncommitted_for(&self) -> Option<ClusterDuration> {
         let commit_source = self.commit_source()?;
         let Backlog::Waiting(since) = commit_source.vitals.backlog else { return None };
-        Some(since + self.report_lag(commit_source))
+        Some(since + self.unheard_lag(commit_source))
     }
 
     pub(super) fn presence(&self, node: &NodeView) -> Presence {
@@ -482,7 +505,14 @@ pub fn count_up(view: &ClusterView) -> Option<usize> {
 /// Returns how many more nodes can fail without stopping writes, or `None` if the reports do not
 /// show this.
 pub(crate) fn tolerated_failures(view: &ClusterView) -> Option<usize> {
-    (view.knows_voters() && count_up(view).is_some()).then(|| spare_voters(view))
+    if !view.knows_voters() || count_up(view).is_none() {
+        return None;
+    }
+    // The leader hears from a voter that this console cannot read, but the other voters may not.
+    let evidence = Evidence::of(view);
+    let is_unread = |node: &NodeView| evidence.presence(node) == Presence::Up && !evidence.is_reporting(node);
+    let spare = spare_voters(view);
+    (spare == 0 || !view.nodes.iter().any(|node| !node.is_learner && is_unread(node))).then_some(spare)
 }
 
 /// Returns how many more nodes can fail, in the worst case, without stopping writes. Returns 0 if

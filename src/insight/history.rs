@@ -3,18 +3,18 @@
 //! The session passes in every view and event, and the history is attached to each view. All lists
 //! are bounded, and unobserved periods are left empty.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::evidence::Evidence;
+use super::evidence::{Evidence, is_known};
+use super::incidents::Records;
 use super::outages::OutageTracker;
 use super::paper_rules;
 use super::verdict::{Verdict, as_running, is_electing, verdict};
 use crate::model::journal::JournalPart;
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, FaultKind, Hosting, Interruption,
-    JournalHistory, Latency, NodeView, PastFault, PastLeader, PeakLag, RunState, TimelineSample, VerdictKind,
+    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Hosting, Interruption, JournalHistory,
+    Latency, PastLeader, PeakLag, TimelineSample, VerdictKind,
 };
 use crate::raft::{EventKind, NodeId};
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
@@ -29,8 +29,8 @@ const SAMPLE_INTERVAL: ClusterDuration = ClusterDuration::from_secs(1);
 /// The maximum number of timeline samples kept, which covers one hour.
 const SAMPLES_MAX: usize = 3_600;
 
-/// The maximum number of past faults kept.
-const FAULTS_MAX: usize = 128;
+/// Beyond this number, the oldest incidents that have ended are dropped.
+const INCIDENTS_MAX: usize = 512;
 
 /// The maximum number of journal events kept. The oldest are dropped first.
 const EVENTS_MAX: usize = 2_000;
@@ -43,27 +43,14 @@ const DUPLICATE_WINDOW: Duration = Duration::from_secs(1);
 pub(crate) struct HistoryTracker {
     past: Arc<ClusterHistory>,
     outages: OutageTracker,
-    /// When each node last changed its run state, if that was after the previous view.
-    run_state_changes: BTreeMap<NodeId, ClusterTime>,
-    previous_view_at: ClusterTime,
+    incidents: Records,
+    /// The lines that a recording of an earlier release lacks.
+    missing_lines: Vec<ClusterEvent>,
     keeps_all: bool,
 }
 
 fn keep_newest<T>(list: &mut Vec<T>, max: usize) {
     list.drain(..list.len().saturating_sub(max));
-}
-
-/// Returns `None` unless the node is known to be out of service.
-fn outage_kind(node: &NodeView) -> Option<FaultKind> {
-    match &node.run_state {
-        RunState::Connecting | RunState::Starting | RunState::Running => None,
-        RunState::Unreachable { reason, .. } if reason == RunState::NOT_RECORDED => None,
-        RunState::Crashed { .. } => Some(FaultKind::Crash),
-        RunState::Paused => Some(FaultKind::Freeze(node.id)),
-        RunState::Stopped | RunState::Halted { .. } | RunState::Sealed | RunState::Unreachable { .. } => {
-            Some(FaultKind::Other)
-        }
-    }
 }
 
 impl HistoryTracker {
@@ -75,6 +62,7 @@ impl HistoryTracker {
     /// Records the times of elections, commits and crashes.
     pub(crate) fn record_event(&mut self, event: &ClusterEvent) {
         self.outages.record_event(event);
+        self.incidents.record_event(event);
         match &event.kind {
             ClusterEventKind::Node { node, event: won } if won.kind == EventKind::BecameLeader => {
                 let led = PastLeader { term: won.term, leader: *node, since: event.at };
@@ -100,9 +88,6 @@ impl HistoryTracker {
             {
                 paper_rules::record_end_of_leadership(*node, ended, event.at, Arc::make_mut(&mut self.past));
             }
-            ClusterEventKind::RunState { node, .. } => {
-                self.run_state_changes.insert(*node, event.at);
-            }
             _ => {}
         }
     }
@@ -110,21 +95,38 @@ impl HistoryTracker {
     /// Records a view and attaches the history to it. Returns the outage that just ended, if any.
     pub(crate) fn record_view(&mut self, view: &mut ClusterView) -> Option<Interruption> {
         // Outages store views, which must not retain earlier ones.
-        view.history = Arc::default();
+        view.history = Arc::new(ClusterHistory { blind_at: self.blind_at(view), ..ClusterHistory::default() });
         self.record_leader(view);
         self.record_lags(view);
         self.record_sample(view);
-        self.record_faults(view);
         let past = Arc::make_mut(&mut self.past);
+        past.blind_at = view.history.blind_at;
+        self.missing_lines = self.incidents.record_view(view, &mut past.incidents);
         paper_rules::record_view(view, past);
         let ended = self.outages.record_view(&as_running(view), past);
         if !self.keeps_all {
             keep_newest(&mut past.leaders, LEADERS_MAX);
             keep_newest(&mut past.interruptions, INTERRUPTIONS_MAX);
-            keep_newest(&mut past.faults, FAULTS_MAX);
+            let mut too_many = past.incidents.len().saturating_sub(INCIDENTS_MAX);
+            past.incidents.retain(|incident| {
+                let is_dropped = too_many > 0 && incident.ended.is_some();
+                too_many -= usize::from(is_dropped);
+                !is_dropped
+            });
         }
         view.history = Arc::clone(&self.past);
         ended
+    }
+
+    /// Returns the events that the last view has shown a recording to lack.
+    pub(crate) fn take_missing_lines(&mut self) -> Vec<ClusterEvent> {
+        std::mem::take(&mut self.missing_lines)
+    }
+
+    fn blind_at(&self, view: &ClusterView) -> Option<ClusterTime> {
+        let evidence = Evidence::of(view);
+        let is_blind = evidence.newest_report_age.is_some_and(|age| age >= evidence.stale_after);
+        if is_blind && view.session.hosting == Hosting::Attached { Some(view.now) } else { self.past.blind_at }
     }
 
     fn record_leader(&mut self, view: &ClusterView) {
@@ -168,36 +170,6 @@ impl HistoryTracker {
             }
             None => Some(now),
         };
-    }
-
-    /// Records when each injected fault and each node outage begins and ends.
-    fn record_faults(&mut self, view: &ClusterView) {
-        let changes = std::mem::take(&mut self.run_state_changes);
-        let since_previous = std::mem::replace(&mut self.previous_view_at, view.now)..=view.now;
-        let mut present = Vec::new();
-        let mut add = |kind, text, start: Option<ClusterTime>| {
-            let began = start.filter(|start| since_previous.contains(start)).unwrap_or(view.now);
-            present.push(PastFault { kind, text, began, ended: None });
-        };
-        for fault in &view.faults {
-            add(FaultKind::of_command(&fault.text), fault.text.clone(), Some(fault.since));
-        }
-        for node in &view.nodes {
-            if let Some(kind) = outage_kind(node) {
-                add(kind, format!("{} {}", node.id, node.run_state.name()), changes.get(&node.id).copied());
-            }
-        }
-
-        for position in 0..self.past.faults.len() {
-            let known = &self.past.faults[position];
-            if known.ended.is_none() && !present.iter().any(|fault| fault.text == known.text) {
-                Arc::make_mut(&mut self.past).faults[position].ended = Some(view.now);
-            }
-        }
-        present.retain(|fault| !self.past.faults.iter().any(|known| known.ended.is_none() && known.text == fault.text));
-        if !present.is_empty() {
-            Arc::make_mut(&mut self.past).faults.extend(present);
-        }
     }
 
     /// Adds a node's journal, which was received at `received`. The session started at
@@ -314,7 +286,9 @@ impl Evidence<'_> {
 }
 
 fn sample(view: &ClusterView) -> TimelineSample {
-    let leader = view.leader();
+    // Old reports say nothing about this second.
+    let is_blind = view.session.hosting == Hosting::Attached && !is_known(view);
+    let leader = if is_blind { None } else { view.leader() };
     let verdict = verdict(view);
     let (per_second, latency) = match verdict {
         Verdict::Ok { per_second, latency } => (per_second, Some(latency)),
@@ -333,7 +307,7 @@ fn sample(view: &ClusterView) -> TimelineSample {
         } else {
             verdict.kind()
         },
-        term: view.nodes.iter().filter_map(|node| node.term).max(),
+        term: if is_blind { None } else { view.nodes.iter().filter_map(|node| node.term).max() },
         leader: leader.map(|leader| leader.id),
         per_second,
         latency,

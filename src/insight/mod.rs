@@ -4,12 +4,14 @@
 //! I/O and never guesses a value that was not reported.
 
 mod diagnose;
+mod doubts;
 mod evidence;
 mod finding;
 mod forecast;
 pub mod group_list;
 pub(crate) mod group_trends;
 mod history;
+mod incidents;
 
 pub mod logs;
 mod lost_elections;
@@ -18,7 +20,6 @@ mod member_changes;
 mod no_service;
 mod outages;
 pub(crate) mod paper_rules;
-mod problem_log;
 mod reasons;
 pub mod report;
 mod rules;
@@ -40,13 +41,13 @@ pub(crate) use forecast::score::ForecastTracker;
 #[cfg(test)]
 pub(crate) use forecast::score::evaluate_forecast;
 pub(crate) use history::{HistoryTracker, state_during};
+pub(crate) use incidents::IncidentTracker;
 pub use kind::{Kind, Resource};
 pub(crate) use lost_elections::LostElections;
 pub(crate) use maintenance::{WorstFigures, describe_database, engine_warnings, unmeasured};
 pub(crate) use member_changes::MemberChanges;
 pub use no_service::NoService;
 pub(crate) use outages::outage_cause;
-pub(crate) use problem_log::ProblemLog;
 pub(crate) use reasons::links::{MeasuredLink, Reachability, connected_groups, link};
 pub use reasons::next_step::NextStep;
 pub(crate) use reasons::next_step::best_successor;

@@ -63,7 +63,10 @@ impl NoService {
     #[must_use]
     pub fn diagnose(&self, members: Option<u64>) -> Diagnosis {
         let mut diagnosis = if self.is_total(members) {
-            Diagnosis::new(Verdict::Stalled { lasted: None }, Reason::NoKnownPeers { nodes: Vec::new() })
+            Diagnosis::new(
+                Verdict::Stalled { lasted: None, is_lower_bound: true },
+                Reason::NoKnownPeers { nodes: Vec::new() },
+            )
         } else {
             Diagnosis::new(Verdict::Unknown { silence: None }, Reason::NoReports { cause: None })
         };

@@ -8,12 +8,13 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::evidence::{Evidence, Presence, report_age, unreachable_problem};
+use super::evidence::{Evidence, Presence, is_known, report_age, unreachable_problem};
 use super::paper_rules;
 use super::reasons::reason::{NodeProblem, Reason};
 use super::verdict::{Verdict, is_electing, verdict};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, Hosting, Interruption, LoggedOutage, OutagePhases,
+    TICK,
 };
 use crate::raft::{Cause, Event, EventKind, Index, MessageKind, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime};
@@ -69,6 +70,9 @@ pub(super) struct OutageTracker {
     leader: Option<WorkingLeader>,
     /// The time of the most recent view in which writes were slow or stalled.
     blocked_at: ClusterTime,
+    /// Whether the console has lost sight of the cluster since then.
+    was_blind: bool,
+    is_attached: bool,
     recovery: Option<Recovery>,
     /// The end and the phases of the outages that events have reported since the last view.
     reported: Vec<(ClusterTime, OutagePhases)>,
@@ -87,6 +91,13 @@ impl OutageTracker {
             }
             _ => return,
         };
+        // An idle cluster is looked at only once a second. A follower knows when the heartbeats stopped.
+        if let (EventKind::ElectionTimeout { waited_ticks }, Some(leader)) = (&event.kind, &mut self.leader)
+            && self.is_attached
+            && leader.contact_at <= leader.seen
+        {
+            leader.contact_at = leader.contact_at.max(at.saturating_sub(*waited_ticks * TICK));
+        }
         let mark = match event.kind {
             EventKind::BecameCandidate if is_transfer(event) => Mark::Transferred,
             EventKind::BecamePreCandidate { .. } | EventKind::BecameCandidate => Mark::Campaigned,
@@ -111,6 +122,7 @@ impl OutageTracker {
     /// Updates the outages in `past`, whose leaders and faults must already reflect `view`. Returns
     /// the outage that just ended, if any.
     pub(super) fn record_view(&mut self, view: &ClusterView, past: &mut ClusterHistory) -> Option<Interruption> {
+        self.is_attached = view.session.hosting == Hosting::Attached;
         for (ended, phases) in std::mem::take(&mut self.reported) {
             self.adopt(ended, phases, view, &mut past.interruptions);
         }
@@ -119,7 +131,10 @@ impl OutageTracker {
             past.interruptions.push(Interruption { ended, logged: Some(logged), ..opened(began, view) });
         }
         match verdict(view) {
-            Verdict::Unknown { .. } => None,
+            Verdict::Unknown { .. } => {
+                self.was_blind |= self.is_attached && !is_known(view);
+                None
+            }
             Verdict::Idle | Verdict::Ok { .. } => self.record_working(view, past),
             status @ (Verdict::Slow { .. } | Verdict::Stalled { .. }) => {
                 if self.awaits_first_commit(view, past) {
@@ -155,10 +170,11 @@ impl OutageTracker {
 
     fn record_blocked(&mut self, view: &ClusterView, waited: ClusterDuration, past: &mut ClusterHistory) {
         let evidence = Evidence::of(view);
-        let is_attached = view.session.hosting == Hosting::Attached;
+        let is_attached = self.is_attached;
         let earliest = last_end(past);
         let reported_at = view.now.saturating_sub(waited);
         self.blocked_at = view.now;
+        self.was_blind = false;
         let leader = self.recent_leader(&evidence);
         // Polled members do not report how long they have waited for their leader, and the others
         // stop doing so once they have a new one.
@@ -172,7 +188,7 @@ impl OutageTracker {
         let estimate = lost.map_or(reported_at, |leader| leader.contact_at.min(reported_at));
         if past.ongoing_outage().is_none() {
             let from = leader.map_or(estimate, |leader| leader.seen.min(estimate));
-            let faults = past.faults.iter().filter(|fault| !is_attached && fault.ended.is_none());
+            let faults = past.faults().filter(|fault| !is_attached && fault.ended.is_none());
             let fault = faults.map(|fault| fault.began).filter(|began| *began >= from).max();
             past.interruptions.push(opened(fault.unwrap_or(estimate).max(earliest), view));
         }
@@ -180,6 +196,7 @@ impl OutageTracker {
         if is_attached {
             // A member that reports later than the others may know of a longer wait.
             open.began = open.began.min(estimate).max(earliest);
+            open.is_lower_bound = evidence.is_before_sight(open.began);
         }
         open.noticed = open.noticed.or_else(|| self.times(Mark::Campaigned, open.began).min());
         if lasting_cause(&open.view).is_none() && lasting_cause(view).is_some() {
@@ -188,6 +205,14 @@ impl OutageTracker {
     }
 
     fn record_working(&mut self, view: &ClusterView, past: &mut ClusterHistory) -> Option<Interruption> {
+        // Writes have resumed at some time at which the console could not see it.
+        if self.was_blind
+            && let Some(open) = past.interruptions.last_mut().filter(|last| last.ended.is_none())
+        {
+            open.ended = Some(self.blocked_at.max(open.began));
+            open.is_lower_bound = true;
+        }
+
         let evidence = Evidence::of(view);
         let current = view.known_leader();
         let is_replaced = |old: &WorkingLeader| {
@@ -256,7 +281,8 @@ impl OutageTracker {
             return None;
         }
         past.interruptions.push(outage.clone());
-        Some(outage)
+        // The event of an outage states an exact length.
+        (!outage.is_lower_bound).then_some(outage)
     }
 
     /// Makes `outages` agree with an outage event. A recording lacks some of the session's views,
@@ -272,6 +298,7 @@ impl OutageTracker {
             elected: phases.commit.map(|commit| ended.saturating_sub(commit)),
             ended: Some(ended),
             view: own.into_iter().next().map_or_else(|| Arc::new(view.clone()), |own| own.view),
+            is_lower_bound: false,
             logged: None,
         };
         outages.insert(outages.partition_point(|other| other.began < began), outage);
@@ -279,7 +306,15 @@ impl OutageTracker {
 }
 
 fn opened(began: ClusterTime, view: &ClusterView) -> Interruption {
-    Interruption { began, noticed: None, elected: None, ended: None, view: Arc::new(view.clone()), logged: None }
+    Interruption {
+        began,
+        noticed: None,
+        elected: None,
+        ended: None,
+        view: Arc::new(view.clone()),
+        is_lower_bound: false,
+        logged: None,
+    }
 }
 
 fn last_end(past: &ClusterHistory) -> ClusterTime {

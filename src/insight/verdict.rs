@@ -49,6 +49,8 @@ pub enum Verdict {
     Stalled {
         /// The duration of the stall in cluster time, if known.
         lasted: Option<ClusterDuration>,
+        /// Whether it began before the console could see it.
+        is_lower_bound: bool,
     },
     /// Writes are delayed or are waiting for a new leader.
     Slow {
@@ -87,7 +89,7 @@ impl Verdict {
     /// Returns how long writes have been slow or stalled, unless that is unknown or negligible.
     pub(crate) fn waited(self) -> Option<ClusterDuration> {
         let lasted = match self {
-            Self::Stalled { lasted } => lasted,
+            Self::Stalled { lasted, .. } => lasted,
             Self::Slow { lasted } => Some(lasted),
             Self::Unknown { .. } | Self::Idle | Self::Ok { .. } => None,
         };
@@ -120,6 +122,9 @@ impl fmt::Display for Verdict {
             Self::Ok { per_second: Some(per_second), .. } if *per_second > 0.0 => {
                 write!(f, ", {}/s", rate(*per_second))
             }
+            Self::Stalled { is_lower_bound: true, .. } => {
+                self.displayed_us().map_or(Ok(()), |us| write!(f, " for at least {}", age(us)))
+            }
             _ => self.displayed_us().map_or(Ok(()), |us| write!(f, " for {}", age(us))),
         }
     }
@@ -134,8 +139,10 @@ pub fn verdict(view: &ClusterView) -> Verdict {
 fn verdict_from_reports(evidence: &Evidence<'_>) -> Verdict {
     let view = evidence.view;
     let since = evidence.since_leader();
+    let is_lower_bound = view.history.outage_began().is_none_or(|began| evidence.is_before_sight(began))
+        && view.session.hosting == Hosting::Attached;
     if evidence.is_known_stopped() {
-        return Verdict::Stalled { lasted: since.filter(|_| !view.stopped) };
+        return Verdict::Stalled { lasted: since.filter(|_| !view.stopped), is_lower_bound };
     }
     if !evidence.has_current_report() {
         return Verdict::Unknown { silence: evidence.newest_report_age };
@@ -148,7 +155,7 @@ fn verdict_from_reports(evidence: &Evidence<'_>) -> Verdict {
         || evidence.leader_fails_requests()
         || evidence.stalled_leader().is_some()
     {
-        return Verdict::Stalled { lasted: None };
+        return Verdict::Stalled { lasted: None, is_lower_bound };
     }
     // Treat an unknown waiting time as zero. This cannot make the cluster look healthy, because
     // `Idle` and `Ok` need further evidence below.
@@ -162,7 +169,7 @@ fn verdict_from_reports(evidence: &Evidence<'_>) -> Verdict {
         || leaderless > evidence.timeouts(LEADERLESS_STALL)
         || waited > evidence.timeouts(COMMIT_STALL)
     {
-        return Verdict::Stalled { lasted: Some(waited.max(leaderless)) };
+        return Verdict::Stalled { lasted: Some(waited.max(leaderless)), is_lower_bound };
     }
     if view.is_polled() && !has_leader && since.is_none() {
         // No member reports whether it has a leader.
@@ -224,7 +231,7 @@ pub fn is_electing(view: &ClusterView) -> bool {
         Verdict::Slow { .. } => true,
         // In a cluster that the console started, it knows all faults. It can therefore predict that
         // an election will succeed, even if writes have already stalled.
-        Verdict::Stalled { lasted: Some(lasted) } => {
+        Verdict::Stalled { lasted: Some(lasted), .. } => {
             view.session.hosting != Hosting::Attached && lasted <= evidence.timeouts(COMMIT_STALL)
         }
         _ => false,
@@ -245,10 +252,17 @@ impl Evidence<'_> {
             let began = self.view.history.outage_began().filter(|began| *began > ClusterTime::ZERO);
             match (verdict_from_reports(self), began.map(|began| self.view.now.since(began))) {
                 (Verdict::Slow { .. }, Some(lasted)) => Verdict::Slow { lasted },
-                (Verdict::Stalled { lasted: Some(_) }, lasted @ Some(_)) => Verdict::Stalled { lasted },
+                (Verdict::Stalled { lasted: Some(_), is_lower_bound }, lasted @ Some(_)) => {
+                    Verdict::Stalled { lasted, is_lower_bound }
+                }
                 (verdict, _) => verdict,
             }
         })
+    }
+
+    /// Whether an attached console had its first reports only at about this time, or later.
+    pub(super) fn is_before_sight(&self, at: ClusterTime) -> bool {
+        self.view.session.hosting == Hosting::Attached && at.since_start() <= self.to_cluster(self.stale_after)
     }
 
     /// Returns the leader if its state machine is so far behind that clients time out.

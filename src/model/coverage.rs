@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::cause::Cause;
 use crate::raft::NodeId;
+use crate::util::time::UnixTime;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
@@ -14,11 +15,13 @@ pub struct Coverage {
     pub not_checked: Vec<String>,
     /// The part of `not_checked` that the user can change, and that no other message mentions.
     pub avoidable: Vec<String>,
-    /// Facts that are not a problem by themselves, such as a recent restart.
+    /// Facts that are not a problem by themselves, such as a recent election.
     pub notes: Vec<String>,
     pub suspicions: Vec<Suspicion>,
     /// The members that have just answered a call that needs neither Raft nor the disk.
     pub responsive: Vec<NodeId>,
+    /// When the counters of a member were last seen to begin anew, on engines that report no start time.
+    pub restarts: Vec<(NodeId, UnixTime)>,
     /// The recent changes of leader that no restart explains, if they are worth a warning.
     pub elections: Option<Repeats>,
 }

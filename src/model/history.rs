@@ -9,10 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster_view::ClusterView;
 use super::event::{ClusterEvent, OutagePhases};
+use super::incident::{Bound, Incident};
 use super::metrics::Latency;
 use super::pace::Pace;
 use crate::raft::{NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
+use crate::util::units::duration;
 
 /// A cluster's write status, without details.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -74,42 +76,6 @@ impl TimelineSample {
             latency: if later.latency.p99 >= self.latency.p99 { later.latency } else { self.latency },
         }
     }
-}
-
-/// What an injected fault or a node outage is, as far as any decision depends on it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FaultKind {
-    Partition,
-    Isolation,
-    /// The injected fault that keeps a node down for some time. The node's own state is a `Crash`.
-    TimedCrash,
-    Crash,
-    Freeze(NodeId),
-    Other,
-}
-
-impl FaultKind {
-    /// Classifies an injected fault by the verb of its command, which is all that nodes and recordings
-    /// keep of it. Verbs are never renamed. A partition that was partly healed is a list of cuts.
-    pub(crate) fn of_command(command: &str) -> Self {
-        match command.split(' ').next() {
-            Some("partition") => Self::Partition,
-            Some("isolate") => Self::Isolation,
-            Some("crash") => Self::TimedCrash,
-            _ => Self::Other,
-        }
-    }
-}
-
-/// The time span of an injected fault or a node outage.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PastFault {
-    pub kind: FaultKind,
-    /// The fault's command, or a node state such as `n3 crashed`.
-    pub text: String,
-    pub began: ClusterTime,
-    /// The end time, or `None` while the fault is active.
-    pub ended: Option<ClusterTime>,
 }
 
 /// The events from before the session, merged from the nodes' journals.
@@ -224,8 +190,10 @@ pub struct ClusterHistory {
     pub samples: Arc<VecDeque<TimelineSample>>,
     /// The timeline sample for the current second.
     pub current_sample: Option<TimelineSample>,
-    /// The injected faults and node outages, ordered by start time.
-    pub faults: Vec<PastFault>,
+    /// What has gone wrong, in the order in which it became known.
+    pub incidents: Vec<Incident>,
+    /// When an attached console last had no current report, after it had had one.
+    pub blind_at: Option<ClusterTime>,
     /// In a replay, what the recorded session knew at this moment. The status prefers it.
     pub recorded: Option<StatusHistory>,
 }
@@ -259,6 +227,11 @@ impl ClusterHistory {
         self.interruptions.last().filter(|last| last.ended.is_none())
     }
 
+    /// Returns the injected faults, and the times in which a member did not run or answer.
+    pub(crate) fn faults(&self) -> impl Iterator<Item = &Incident> {
+        self.incidents.iter().filter(|incident| incident.is_run_state() || incident.finding().is_none())
+    }
+
     /// Returns the outages that were not over at `since`, oldest first.
     pub(crate) fn outages_since(&self, since: ClusterTime) -> impl Iterator<Item = &Interruption> {
         self.interruptions.iter().filter(move |outage| outage.ended.is_none_or(|ended| ended > since))
@@ -274,7 +247,7 @@ impl ClusterHistory {
             ended: item.ended.filter(is_over),
             ..item.clone()
         };
-        let fault = |item: &PastFault| PastFault { ended: item.ended.filter(is_over), ..item.clone() };
+        let incident = |item: &Incident| Incident { ended: item.ended.filter(is_over), ..item.clone() };
         let samples = self.samples.iter().chain(&self.current_sample).take_while(|item| known(item.at)).copied();
         let lone = |item: &LoneCandidate| LoneCandidate { returned: item.returned.filter(|it| known(it.at)), ..*item };
         Self {
@@ -292,8 +265,9 @@ impl ClusterHistory {
             journals: Arc::clone(&self.journals),
             samples: Arc::new(samples.collect()),
             current_sample: None,
+            blind_at: self.blind_at.filter(is_over),
             recorded: None,
-            faults: self.faults.iter().filter(|item| known(item.began)).map(fault).collect(),
+            incidents: self.incidents.iter().filter(|item| known(item.began)).map(incident).collect(),
         }
     }
 }
@@ -310,6 +284,8 @@ pub struct Interruption {
     pub ended: Option<ClusterTime>,
     /// The cluster view that best shows the cause of the outage.
     pub view: Arc<ClusterView>,
+    /// Whether the console has not seen the beginning or the end, so that the outage may have lasted longer.
+    pub is_lower_bound: bool,
     /// Set if only the servers' logs show the outage.
     pub logged: Option<LoggedOutage>,
 }
@@ -322,6 +298,12 @@ pub struct LoggedOutage {
 }
 
 impl Interruption {
+    /// Formats the length of the outage.
+    pub(crate) fn length(&self, now: ClusterTime) -> String {
+        let bound = if self.is_lower_bound { Bound::AtLeast } else { Bound::Exact };
+        format!("{}{}", bound.words(), duration(self.outage(now).duration))
+    }
+
     /// Returns the duration of the outage and its phases. An ongoing outage is measured up to
     /// `now`.
     pub(crate) fn outage(&self, now: ClusterTime) -> OutagePhases {
@@ -331,26 +313,6 @@ impl Interruption {
             detect: until(self.noticed, Some(self.began)),
             elect: until(self.elected, self.noticed),
             commit: until(self.ended, self.elected),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::grammar::print;
-    use crate::model::{Operation, Target};
-
-    #[test]
-    fn faults_are_classified_by_the_commands_that_the_grammar_prints() {
-        let target = Target::Node(NodeId(1));
-        for (operation, kind) in [
-            (Operation::Partition(vec![vec![NodeId(1)]]), FaultKind::Partition),
-            (Operation::Isolate(target), FaultKind::Isolation),
-            (Operation::CrashFor { target, duration: Duration::from_secs(1) }, FaultKind::TimedCrash),
-            (Operation::SlowDisk { node: target, delay: ClusterDuration::from_millis(1) }, FaultKind::Other),
-        ] {
-            assert_eq!(FaultKind::of_command(&print(&operation)), kind);
         }
     }
 }

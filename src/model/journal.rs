@@ -9,7 +9,7 @@ use crate::raft::{EventKind, NodeId};
 /// The note that ends a run which was asked to stop. Released nodes write this text.
 pub(crate) const SHUTDOWN_NOTE: &str = "it is shutting down on request";
 
-/// The note with which a console records that a node in another process is back. Recordings have this text.
+/// The note with which recordings up to release 0.7.0 say that a node in another process is back.
 pub(crate) const RESTART_NOTE: &str = "has been started again";
 
 /// One event in a node's journal.

@@ -75,6 +75,8 @@ pub(crate) enum Trait {
     Timed,
     /// A partition shows as this.
     Partition,
+    /// The member does not run, or does not answer.
+    RunState,
 }
 
 pub(crate) struct Row {
@@ -152,7 +154,7 @@ kinds! {
     RouteDown: "route-down", Some(Network), Fault, Clear, Subject, "the route works again",
         explains [WritesUnknown, NoData];
     /// It is unknown whether writes work.
-    WritesUnknown: "writes-unknown", None, Fault, Clear, Writes, "writes are known to work again",
+    WritesUnknown: "writes-unknown", None, Fault, Clear, Writes, "the state of writes is known again",
         is [Passing], explains [MembersUnknown, Unreachable, NoData, Starting];
     /// The other Raft groups of the cluster cannot be read.
     GroupsUnknown: "groups-unknown", None, Risk, Clear, Subject, "the groups can be read again";
@@ -160,18 +162,18 @@ kinds! {
     WritesSlow: "writes-slow", None, Fault, Clear, Writes, "writes are no longer slow", is [Passing];
 
     /// A node has stopped itself to protect its data.
-    Halted: "halted", None, Fault, Clear, Subject, "{} runs again";
+    Halted: "halted", None, Fault, Clear, Subject, "{} runs again", is [RunState];
     /// A member's process has exited.
     Down: "down", Some(Process), Fault, Clear, Subject, "{} runs again",
-        is [Offline], explains [SlowProcess, SlowNetwork];
+        is [RunState, Offline], explains [SlowProcess, SlowNetwork];
     /// A member's process is paused.
-    Paused: "paused", Some(Process), Fault, Clear, Subject, "{} runs again", explains [SlowProcess, SlowNetwork];
+    Paused: "paused", Some(Process), Fault, Clear, Subject, "{} continues where it was frozen", is [RunState], explains [SlowProcess, SlowNetwork];
     /// A member's replica lacks data that the others have.
     MissingData: "missing-data", Some(Disk), Fault, Clear, Subject, "the replica on {} is complete again";
     /// Two servers respond with the same id.
     SharedId: "shared-id", Some(Configuration), Fault, Clear, Subject, "{} no longer shares its id";
     /// A member is sealed.
-    Sealed: "sealed", Some(Process), Fault, Clear, Subject, "{} is unsealed";
+    Sealed: "sealed", Some(Process), Fault, Clear, Subject, "{} is unsealed", is [RunState];
     /// The certificate on a member's peer port is not valid.
     PeerCertificate: "peer-certificate", Some(Configuration), Fault, Clear, Subject, "the peer certificate of {} is valid again",
         explains [Certificate];
@@ -202,7 +204,7 @@ kinds! {
     /// A member cannot accept TLS connections.
     HandshakeError: "handshake-error", None, Fault, Clear, Subject, "{} accepts TLS connections again";
     /// A member responds neither to this console nor to its peers.
-    Unreachable: "unreachable", None, Fault, Clear, Subject, "{} responds again", is [Offline];
+    Unreachable: "unreachable", None, Fault, Clear, Subject, "{} is reachable again", is [RunState, Offline];
     /// A member is defragmenting, and serves no clients meanwhile.
     Defragmenting: "defragmenting", Some(Disk), Fault, Clear, Subject, "{} has finished defragmenting";
     /// A member restarts again and again.
@@ -242,14 +244,14 @@ kinds! {
     /// A node may have lost entries, and counts for no majority until it is repaired.
     Quarantined: "quarantined", Some(Disk), Fault, Clear, Subject, "{} has left quarantine";
     /// A member is starting.
-    Starting: "starting", Some(Process), Fault, Clear, Subject, "{} has started";
+    Starting: "starting", Some(Process), Fault, Clear, Subject, "{} has started", is [RunState];
 
     /// A member does not run its replica of a Raft group.
     ReplicaStopped: "replica-stopped", None, Symptom, Clear, Subject, "the replica on {} runs again";
     /// A member does not respond to its leader.
-    Silent: "silent", None, Symptom, Clear, Subject, "{} responds to its leader again", is [Partition];
+    Silent: "silent", None, Symptom, Clear, Subject, "{} is in contact with the leader again", is [Partition];
     /// Nothing is known about a member.
-    NoData: "no-data", None, Symptom, Clear, Subject, "the state of {} is known again";
+    NoData: "no-data", None, Symptom, Clear, Subject, "the state of {} is known again", is [RunState];
     /// A member works, but this console cannot reach it.
     OnlyHere: "only-here", None, Symptom, Clear, Subject, "this console reaches {} again";
     /// A member still acts as the leader of an old term.
@@ -333,6 +335,10 @@ impl Kind {
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.row().name
+    }
+
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|kind| kind.name() == name)
     }
 
     /// Returns one sentence that says what the kind means.

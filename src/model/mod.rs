@@ -24,6 +24,7 @@ pub(crate) mod growth;
 pub(crate) mod hindrance;
 pub mod history;
 pub mod impact;
+pub(crate) mod incident;
 pub mod journal;
 pub(crate) mod kind;
 pub(crate) mod lag_trend;
@@ -71,9 +72,10 @@ pub use forecast::{
     InconclusiveReason, ObservedOutcome, PastForecast,
 };
 pub use history::{
-    ClusterHistory, EarlierEvent, FaultKind, Interruption, JournalHistory, LoggedOutage, LoneCandidate, PastFault,
-    PastLeader, PeakLag, Return, TimelineSample, VerdictKind,
+    ClusterHistory, EarlierEvent, Interruption, JournalHistory, LoggedOutage, LoneCandidate, PastLeader, PeakLag,
+    Return, TimelineSample, VerdictKind,
 };
+pub use incident::{Bound, FaultKind, Incident};
 pub use limits::{Bounds, Limits};
 pub use log_entry::{EntryContent, LogEntry};
 pub(crate) use member_plan::MemberPlan;

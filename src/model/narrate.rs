@@ -2,8 +2,6 @@
 //!
 //! Text from a client, a disk or the network is always sanitized.
 
-use std::collections::BTreeMap;
-
 use super::answer::Answer;
 use super::client_outcome::ClientOutcome;
 use super::cluster_view::ClusterView;
@@ -15,8 +13,8 @@ use crate::raft::event::{IgnoreReason, ProgressMode, StepDownReason, VoteRefusal
 use crate::raft::{Cause, Configuration, Event, EventKind, Index, LogPosition, MessageKind, NodeId, Term};
 use crate::util::text::clip;
 pub(crate) use crate::util::text::safe;
-use crate::util::time::{ClusterDuration, ClusterTime};
-use crate::util::units::{age, duration, size};
+use crate::util::time::ClusterDuration;
+use crate::util::units::{duration, size};
 
 /// The maximum width of a quoted command, in terminal cells.
 const QUOTE_MAX: usize = 100;
@@ -108,7 +106,7 @@ pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
     match &cluster_event.kind {
         ClusterEventKind::Node { node, event } => is_displayed(event).then(|| describe_raft_event(*node, event)),
         ClusterEventKind::RunState { node, run_state } => match run_state {
-            // The more detailed `Started` event is displayed instead.
+            // The end of the incident, or the more detailed `Started` event, is displayed instead.
             RunState::Connecting | RunState::Starting | RunState::Running => None,
             RunState::Stopped => Some(format!("{node} shuts down cleanly")),
             RunState::Sealed => Some(format!("{node} is sealed")),
@@ -205,32 +203,6 @@ pub(crate) fn election_retry(cluster_event: &ClusterEvent) -> Option<(NodeId, Te
         _ => return None,
     };
     Some((*node, event.term, step))
-}
-
-/// Remembers the run states of the nodes, to describe a node that is running again after being
-/// unreachable, sealed or paused. No Raft event reports this, because the node did not restart.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Returns(BTreeMap<NodeId, (RunState, ClusterTime)>);
-
-impl Returns {
-    pub(crate) const fn new() -> Self {
-        Self(BTreeMap::new())
-    }
-
-    /// Records an event, and returns its description if it is such a return.
-    pub(crate) fn describe(&mut self, event: &ClusterEvent) -> Option<String> {
-        let ClusterEventKind::RunState { node, run_state } = &event.kind else { return None };
-        let (before, since) = self.0.insert(*node, (run_state.clone(), event.at))?;
-        let lasted = age(event.at.since(since));
-        match (before, run_state) {
-            (RunState::Unreachable { .. }, RunState::Running) => {
-                Some(format!("{node} is reachable again after {lasted}"))
-            }
-            (RunState::Sealed, RunState::Running) => Some(format!("{node} is unsealed after {lasted}")),
-            (RunState::Paused, RunState::Running) => Some(format!("{node} continues where it was frozen")),
-            _ => None,
-        }
-    }
 }
 
 /// Formats an operation's result for the default state machine.

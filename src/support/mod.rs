@@ -11,6 +11,8 @@ pub(crate) mod consoles;
 #[path = "../../tests/it/support/golden.rs"]
 pub(crate) mod golden;
 pub(crate) mod headless;
+#[path = "../../tests/it/support/incidents.rs"]
+pub(crate) mod incidents;
 #[path = "../../tests/it/support/mutants.rs"]
 pub(crate) mod mutants;
 #[path = "../../tests/it/support/node_dirs.rs"]

@@ -475,7 +475,7 @@ pub(crate) const BINDINGS: &[Binding] = rows! {
     Browse / Browse::PreviousTab, "previous-tab", ["["], "[", Nothing, None, "go to the previous tab";
     Browse / Browse::Tour, "tour", ["g h"], "g h", Write, None, "start the guided tour; Esc exits";
     Browse / Browse::Safety, "safety", ["g s"], "g s", Nothing, None, "show the safety panel, with evidence of violations";
-    Browse / Browse::Timeline, "timeline", ["g t"], "g t", Nothing, None, "show the timeline of terms, leaders, faults and writes";
+    Browse / Browse::Timeline, "timeline", ["g t"], "g t", Nothing, None, "show the timeline of terms, leaders, members and writes";
     Browse / Browse::Diagram, "picture", ["g c"], "g c", Nothing, Some("views"), "show or hide the diagram of the cluster and its messages";
     Browse / Browse::Links, "links", ["g k"], "g k", Nothing, None, "show the links between nodes: latency, loss and faults";
     Browse / Browse::Messages, "messages", ["g m"], "g m", Nothing, None, "show messages between nodes, newest first";

@@ -171,6 +171,25 @@ impl EventLog {
         }
     }
 
+    /// Adds a line that may be dated before the newest ones. Returns its serial number, from which on
+    /// those of the other lines have risen by one.
+    pub(crate) fn insert_by_time(&mut self, line: EventLine) -> u64 {
+        self.push(line);
+        let mut position = self.lines.len() - 1;
+        while position > 0 && event_time_us(&self.lines[position - 1]) > event_time_us(&self.lines[position]) {
+            self.lines.swap(position - 1, position);
+            self.lines[position - 1].serial = self.lines[position].serial;
+            self.lines[position].serial += 1;
+            position -= 1;
+        }
+        let serial = self.lines[position].serial;
+        if let Some(at) = &mut self.cursor {
+            at.top += u64::from(at.top >= serial);
+            at.selected += u64::from(at.selected >= serial);
+        }
+        serial
+    }
+
     /// Replaces the lines from before this session with `earlier`, which is sorted oldest first.
     /// All lines are then renumbered. Returns how far the serial numbers of this session's lines
     /// have moved.

@@ -4,7 +4,8 @@
 use crate::insight::{logs, paper_rules};
 use crate::model::narrate::{self, Severity};
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, LogEntry, Operation, SimulationOperation, impact, journal,
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, Hosting, LogEntry, Operation, SimulationOperation, impact,
+    journal,
 };
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId};
@@ -37,6 +38,13 @@ pub(crate) fn describe(
         ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.duration))),
         ClusterEventKind::Applied { .. } | ClusterEventKind::Dropped { .. } | ClusterEventKind::Forecast { .. } => None,
     }
+}
+
+/// Whether an event is the start of a node in another process. The console gets that only if it has
+/// connected again in time, so the end of the incident says it instead.
+pub(crate) fn is_restart_of_process(view: &ClusterView, cluster_event: &ClusterEvent) -> bool {
+    let ClusterEventKind::Node { event, .. } = &cluster_event.kind else { return false };
+    view.session.hosting != Hosting::InProcess && matches!(event.kind, EventKind::Started { quarantined: false, .. })
 }
 
 /// Returns a node event's text for the default list, which shows only milestones. Covers only

@@ -486,6 +486,9 @@ fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record)
     match record {
         Record::View(mut view) => {
             history.record_view(&mut view);
+            for event in history.take_missing_lines() {
+                update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
+            }
             update(state, UiEvent::View(Arc::new(*view)));
         }
         Record::Event(event) => {

@@ -27,7 +27,6 @@ use super::panels::tour::Tour;
 use super::requests::Requests;
 use super::seek;
 use crate::model::grammar::Grammar;
-use crate::model::narrate::Returns;
 use crate::model::{Capabilities, ClusterView, NodeView, STALE_AGE};
 use crate::raft::NodeId;
 use crate::recording::RecordedLayout;
@@ -385,7 +384,6 @@ pub struct SessionInfo {
     attachment: Attachment,
     /// All Raft groups, if the cluster has several.
     groups: Option<SurveyResult>,
-    returns: Returns,
     /// Whether the session has ended.
     is_closed: bool,
 }
@@ -397,7 +395,6 @@ impl SessionInfo {
             grammar: Grammar::default(),
             attachment: Attachment::default(),
             groups: None,
-            returns: Returns::new(),
             is_closed: false,
         }
     }
@@ -440,10 +437,5 @@ impl SessionInfo {
 
     pub fn set_groups(&mut self, groups: SurveyResult) {
         self.groups = Some(groups);
-    }
-
-    /// Records an event, and describes it if it says that a node is running again.
-    pub(crate) fn describe_return(&mut self, event: &crate::model::ClusterEvent) -> Option<String> {
-        self.returns.describe(event)
     }
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::reason::{NodeProblem, Reason};
+use crate::insight::Kind;
 use crate::insight::evidence::Evidence;
 use crate::insight::outages::{is_transfer, outage_cause};
 use crate::insight::verdict::{Verdict, verdict};
@@ -87,9 +88,9 @@ impl Evidence<'_> {
         let is_owner = view.session.mode == SessionMode::Owner;
         let between = previous.since..=elected.since;
         let mut is_impaired = false;
-        for fault in &history.faults {
+        for fault in history.faults() {
             let splits = matches!(fault.kind, FaultKind::Partition | FaultKind::Isolation);
-            let stops = matches!(fault.kind, FaultKind::Crash | FaultKind::Freeze(_));
+            let stops = matches!(fault.kind, FaultKind::Found(Kind::Down | Kind::Paused));
             if splits || (stops && (is_owner || !view.is_polled())) {
                 if between.contains(&fault.began) || fault.ended.is_some_and(|ended| between.contains(&ended)) {
                     return true;
@@ -172,7 +173,7 @@ impl Evidence<'_> {
         }
         // The session records no outage until it has seen a leader, so the current stall may be
         // missing from `interruptions`.
-        if let (Verdict::Stalled { lasted }, false) = (verdict(view), view.stopped) {
+        if let (Verdict::Stalled { lasted, .. }, false) = (verdict(view), view.stopped) {
             let lasted = lasted.unwrap_or_else(|| view.now.since_start());
             return interrupted(OutagePhases { duration: lasted, detect: None, elect: None, commit: None }, view);
         }

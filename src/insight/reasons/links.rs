@@ -9,7 +9,7 @@ use crate::model::timing::BLOCKED_LINK;
 use crate::model::{
     ActiveFault, AlarmKind, Cause, ClusterView, Hosting, LinkMeasurements, NodeView, ProbeLoss, RunState,
 };
-use crate::raft::{NodeId, Role};
+use crate::raft::{Index, NodeId, Role};
 use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// A link counts as closed if no probe arrives for this long, in cluster time. Probes are sent
@@ -17,7 +17,7 @@ use crate::util::time::{ClusterDuration, ClusterTime};
 const SILENCE_MAX: ClusterDuration = ClusterDuration::from_millis(4_500);
 
 /// A live node's probe reaches its peers within this time, because probes are sent every second.
-const PROBED_WITHIN: ClusterDuration = ClusterDuration::from_millis(1_500);
+pub(in crate::insight) const PROBED_WITHIN: ClusterDuration = ClusterDuration::from_millis(1_500);
 
 /// A live node's traffic appears in its peers' byte counters within this time. It allows for up to
 /// five seconds between readings of the counters.
@@ -72,7 +72,7 @@ pub(crate) fn link(view: &ClusterView, from: NodeId, to: NodeId) -> MeasuredLink
     let was_healed_within = |window: ClusterDuration| {
         view.session.hosting != Hosting::Attached
             && view.rules_on(from, to).next().is_none()
-            && view.history.faults.iter().any(|fault| fault.ended > Some(view.now.saturating_sub(window)))
+            && view.history.faults().any(|fault| fault.ended > Some(view.now.saturating_sub(window)))
     };
     let is_running = |id| view.node(id).is_some_and(NodeView::is_running);
     let is_in_memory = view.session.hosting == Hosting::InProcess
@@ -170,6 +170,20 @@ impl Evidence<'_> {
         false
     }
 
+    /// Returns how long ago another node last heard from one of our own nodes.
+    pub(in crate::insight) fn last_heard(&self, node: NodeId) -> Option<ClusterDuration> {
+        let of_peer = |peer: &NodeView| {
+            let probe =
+                peer.environment.links.iter().find(|link| link.peer == node).and_then(|link| link.last_received);
+            let as_leader = if peer.leader == Some(node) { peer.vitals.since_leader } else { None };
+            // A new leader counts the silence from its election, until the follower has answered.
+            let as_follower = peer.follower(node).filter(|it| it.match_index > Some(Index::ZERO));
+            let ages = [probe.map(|at| peer.reported_at.since(at)), as_leader, as_follower.and_then(|it| it.silence)];
+            Some(ages.into_iter().flatten().min()? + self.to_cluster(report_age(peer)))
+        };
+        self.reporting().filter(|peer| peer.id != node && peer.native.is_some()).filter_map(of_peer).min()
+    }
+
     /// Whether `receiver` gets no bytes from `sender`, although `sender` should be sending.
     ///
     /// Silence alone does not show a blocked link. Followers send each other no messages, and a
@@ -227,7 +241,7 @@ impl Evidence<'_> {
     }
 
     /// Returns how long a link has been silent, if the link is closed.
-    pub(super) fn closed_for(&self, from: NodeId, to: NodeId) -> Option<ClusterDuration> {
+    pub(in crate::insight) fn closed_for(&self, from: NodeId, to: NodeId) -> Option<ClusterDuration> {
         if let Reachability::Closed { lasted } = self.reachability(from, to) { Some(lasted) } else { None }
     }
 

@@ -20,7 +20,7 @@ use self::entries::apply_lag;
 use self::integrity::endpoints_disagree;
 use self::links::connected_groups;
 use self::reason::{NodeProblem, Reason, VoterSet};
-use super::evidence::{Evidence, Presence, spare_voters, unreachable_problem};
+use super::evidence::{Evidence, Presence, tolerated_failures, unreachable_problem};
 use super::maintenance::is_nearly_full;
 use super::verdict::Verdict;
 use crate::model::{ActiveFault, AlarmKind, Cause, Hosting, NodeView, Operation, RunState, Target, Topic};
@@ -474,10 +474,10 @@ impl Evidence<'_> {
     }
 
     /// Reports which node failures would stop writes. Returns `None` if writes are already
-    /// unhealthy.
+    /// unhealthy, or if that is unknown.
     fn explain_fault_tolerance(&self) -> Option<Reason> {
         let leader = self.leader().filter(|_| self.verdict().is_healthy() && self.view.knows_voters())?;
-        let spare = spare_voters(self.view);
+        let spare = tolerated_failures(self.view)?;
         let is_critical = |node: &NodeId| self.can_acknowledge(leader, *node) && !self.survives(leader, &[*node]);
         let voters = self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node));
         let critical = if spare == 0 { voters.filter(is_critical).collect() } else { Vec::new() };

@@ -11,7 +11,7 @@ use crate::model::timing::{FINDING_LEADER, LEADERLESS_STALL, SLOW_WRITES};
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
 
 /// How long a member's peers may take to report that they have lost contact with it.
-const PEER_REPORT_TIMEOUT: Duration = Duration::from_secs(15);
+pub(in crate::insight) const PEER_REPORT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long it may take for a lagging member to either advance or be reported as stuck.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(7);
@@ -46,11 +46,6 @@ pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration)
             _ => None,
         };
     }
-    let awaits_peers = |node: &NodeView| {
-        matches!(node.indirect().peers, Some(PeerContact::Within(_) | PeerContact::Pending))
-            && !matches!(node.failure(), Some(ConnectFailure::Reported(_)))
-            && evidence.presence(node) == Presence::NoData
-    };
     let may_be_stuck = |node: &NodeView| {
         node.commit.is_some()
             && node.commit < evidence.leader().and_then(|leader| leader.commit)
@@ -70,7 +65,7 @@ pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration)
         Verdict::Unknown { .. } if evidence.commit_source().is_none() => (ELECTION, timeouts(LEADERLESS_STALL)),
         Verdict::Slow { .. } if evidence.commit_source().is_none() => (ELECTION, timeouts(SLOW_WRITES)),
         Verdict::Slow { .. } => ("slow writes to commit or to stall", timeouts(SLOW_WRITES)),
-        _ if view.nodes.iter().any(awaits_peers) || is_sealed_member_counted => {
+        _ if view.nodes.iter().any(|node| evidence.awaits_peers(node)) || is_sealed_member_counted => {
             ("the peers of a silent member to report on it", leader_found_after + PEER_REPORT_TIMEOUT)
         }
         _ if evidence.reporting().any(may_be_stuck) => ("a lagging member to advance", PROGRESS_TIMEOUT),
@@ -85,4 +80,13 @@ pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration)
 /// Whether a member lags by more than the time between two readings explains.
 fn is_seconds_behind(view: &ClusterView, node: &NodeView, per_second: f32) -> bool {
     view.lag(node).is_some_and(|lag| lag >= LAG_MIN && lag as f32 > 3.0 * per_second)
+}
+
+impl Evidence<'_> {
+    /// Whether a polled member does not answer, and its peers have yet to show whether they hear from it.
+    pub(in crate::insight) fn awaits_peers(&self, node: &NodeView) -> bool {
+        matches!(node.indirect().peers, Some(PeerContact::Within(_) | PeerContact::Pending))
+            && !matches!(node.failure(), Some(ConnectFailure::Reported(_)))
+            && self.presence(node) == Presence::NoData
+    }
 }

@@ -17,7 +17,7 @@ use crate::util::text::list_with_and;
 use crate::util::time::UnixTime;
 use crate::util::units::age;
 
-/// A start or an election is mentioned for this long.
+/// An election is mentioned for this long.
 const NOTEWORTHY_FOR: Duration = Duration::from_mins(10);
 /// Members that start within this time of each other have started together.
 const STARTED_TOGETHER: Duration = Duration::from_secs(10);
@@ -51,6 +51,9 @@ pub(super) fn of(table: &SignalTable, evaluator: &Evaluator<'_>, session_began: 
     for node in &view.nodes {
         if evaluator.member(node.id).is_some_and(|member| now.since(member.answered_at) <= RESPONSIVE_FOR) {
             coverage.responsive.push(node.id);
+        }
+        if let Some(member) = evaluator.member(node.id).filter(|member| member.start_id.is_none()) {
+            coverage.restarts.push((node.id, member.counted.1));
         }
     }
     add_recent_changes(evaluator, has_past, &mut coverage);
@@ -206,7 +209,7 @@ fn add_recent_changes(evaluator: &Evaluator<'_>, has_past: bool, coverage: &mut 
         if ago <= QUIET_MIN && !has_past {
             coverage.suspicions.push(Suspicion { member, cause, text: text.clone(), is_faint: true });
         }
-        if ago <= NOTEWORTHY_FOR {
+        if cause == Cause::Elections && ago <= NOTEWORTHY_FOR {
             coverage.notes.push(text);
         }
     }

@@ -54,7 +54,7 @@ impl Leadership {
 #[serde(default)]
 pub(super) struct MemberPast {
     /// The start of the process by the member's own clock.
-    start_id: Option<u64>,
+    pub start_id: Option<u64>,
     /// The start of the process. If the engine reports none, this is when a restart was noticed.
     #[serde(rename = "started_ms", with = "millis")]
     pub started: Option<UnixTime>,
@@ -64,6 +64,9 @@ pub(super) struct MemberPast {
     odometer: Option<[f64; 3]>,
     #[serde(rename = "odometer_ms", with = "millis")]
     odometer_at: UnixTime,
+    /// The last odometer that this session has read, and when it last saw that fall.
+    #[serde(skip)]
+    pub counted: ([f64; 3], UnixTime),
     was_down: bool,
     /// When the member was last seen not to be running.
     #[serde(rename = "absent_ms", with = "millis")]
@@ -167,6 +170,9 @@ impl SignalHistory {
                     member.restarted_after = Some(member.odometer_at);
                     member.note_restart(now);
                 }
+                let (before, fell_at) = member.counted;
+                let has_fallen = counts.iter().zip(before).any(|(now, before)| *now < before);
+                member.counted = (counts, if has_fallen { now } else { fell_at });
                 member.odometer = Some(counts);
                 member.odometer_at = now;
             }

@@ -282,6 +282,7 @@ fn topic_cases() -> Vec<Case> {
         report.metrics.recent.led = vec![LedTerm { term: Term(5), ended: Some(StepDownReason::LostQuorum) }];
     });
     let interrupted = Interruption {
+        is_lower_bound: false,
         logged: None,
         began: ClusterTime::from_secs(30),
         noticed: Some(ClusterTime::from_millis(30_250)),

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::outages::polled;
 use crate::insight::report::why::WhyDocument;
-use crate::insight::{Kind, ProblemLog, Resource, Severity, diagnose, link};
-use crate::model::{Alarm, AlarmKind, Cause, ClusterEventKind, ClusterView, Hosting, LinkTraffic, RunState, Topic};
+use crate::insight::{IncidentTracker, Kind, Resource, Severity, diagnose, link};
+use crate::model::narrate::describe_event;
+use crate::model::{Alarm, AlarmKind, Cause, ClusterView, Hosting, LinkTraffic, RunState, Topic};
 use crate::raft::{Index, LogPosition, NodeId};
 use crate::support::views::{change, healthy, replacing};
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
@@ -83,18 +84,18 @@ fn quarantine_is_reported_also_while_the_leader_hears_nothing_from_the_node() {
 
 /// Shows the log one view each second, which `edit` changes. Returns the events with their times.
 fn log(seconds: u64, edit: impl Fn(u64, &mut ClusterView)) -> Vec<String> {
-    let mut log = ProblemLog::default();
+    let mut log = IncidentTracker::default();
     let mut lines = Vec::new();
     for second in 0..seconds {
         let mut view = ClusterView {
             now: ClusterTime::from_micros(second * 1_000_000),
             real_now: RealTime::from_micros(second * 1_000_000),
+            pace: crate::model::Pace::REAL,
             ..attached()
         };
         edit(second, &mut view);
         for event in log.update(&mut view) {
-            let ClusterEventKind::Finding { text, .. } = event else { panic!("{event:?}") };
-            lines.push(format!("{second}: {text}"));
+            lines.push(format!("{}: {}", event.at.as_millis() / 1_000, describe_event(&event).unwrap()));
         }
     }
     lines
@@ -107,7 +108,7 @@ fn figure_that_hovers_at_its_limit_is_one_problem() {
             view.nodes[0].vitals.sync.p99 = Some(Duration::from_millis(510));
         }
     });
-    let ended = "161: the disk of n1 is no longer slow after 1m30s, in which it came back 3 times";
+    let ended = "101: the disk of n1 is no longer slow after about 1m31s, in which it came back 3 times";
     assert_eq!(lines, ["10: the disk of n1 is slow (sync p99 510ms)", ended]);
 }
 
@@ -118,27 +119,49 @@ fn problem_of_a_member_does_not_end_while_the_member_is_away() {
         5..40 => view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) },
         _ => {}
     });
-    assert_eq!(lines, ["0: n1 is defragmenting", "43: n1 has finished defragmenting after 4.0s"]);
+    let crash = ["5: n1 crashed: any data not synced to disk is lost", "40: n1 restarts after 35s"];
+    assert_eq!(lines[1..3], crash);
+    assert_eq!(
+        [&lines[0], &lines[3]],
+        ["0: n1 is defragmenting", "4: n1 has finished defragmenting after at least 4.0s"]
+    );
 }
 
 #[test]
-fn symptom_that_outlasts_its_fault_for_a_moment_is_not_logged() {
-    let lines = log(30, |second, view| match second {
-        0..5 => view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) },
-        5 | 20 => report(view, 1, Cause::CatchingUp),
-        _ => {}
-    });
-    assert_eq!(lines, ["20: n1 is catching up"]);
+fn symptom_gets_lines_only_if_it_outlasts_its_fault_for_long() {
+    for (until, expected) in [(14, None), (40, Some("10: n1 is behind and not advancing"))] {
+        let lines = log(30, |second, view| match second {
+            5..10 => view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) },
+            10.. if second < until => report(view, 1, Cause::Stuck),
+            _ => {}
+        });
+        assert_eq!((lines[1].as_str(), lines.get(2).map(String::as_str)), ("10: n1 restarts after 5.0s", expected));
+    }
 }
 
 #[test]
-fn member_without_a_leader_is_reported_only_after_a_second_look() {
+fn incident_ends_with_its_cause_whatever_else_is_wrong_with_the_member() {
     let lines = log(30, |second, view| {
-        if second == 2 || (10..20).contains(&second) {
-            change(&mut view.nodes[0], |report| report.status.leader = None);
+        view.nodes[0].vitals.sync.p99 = Some(Duration::from_millis(510));
+        if (10..15).contains(&second) {
+            report(view, 1, Cause::HandshakeError);
         }
     });
-    assert_eq!(lines, ["11: n1 follows no leader", "23: n1 follows the leader again after 8.0s"]);
+    assert_eq!(lines[1..], ["10: n1 cannot accept TLS connections", "15: n1 accepts TLS connections again after 5.0s"]);
+}
+
+#[test]
+fn member_without_a_leader_is_logged_from_its_last_contact_unless_that_is_brief() {
+    let lines = log(30, |second, view| {
+        if second == 5 || (11..20).contains(&second) {
+            change(&mut view.nodes[0], |report| {
+                report.status.leader = None;
+                report.metrics.since_leader_us = second.saturating_sub(10).max(1) * 1_000_000;
+            });
+        }
+    });
+    let ended = "20: n1 is in contact with the leader again after 10s";
+    assert_eq!(lines, ["10: n1 runs, but has lost contact with the leader", ended]);
 }
 
 /// Returns a cluster in which n3 has counted no bytes from n1 for 9 s.
@@ -180,7 +203,7 @@ fn link_is_not_blocked_if_the_receiver_has_since_begun_to_follow_the_sender() {
 
 #[test]
 fn blocked_link_stays_listed_whichever_end_was_read_last() {
-    let mut log = ProblemLog::default();
+    let mut log = IncidentTracker::default();
     let mut listed = Vec::new();
     for (look, receiver_age) in (0..).zip([200, 0, 200, 200, 0, 200]) {
         let mut view = silent_link(
@@ -252,7 +275,7 @@ fn log_that_ends_before_the_commit_index_is_critical_unless_the_leader_has_the_e
 #[test]
 fn one_reading_of_a_short_log_is_no_finding() {
     for (lasts, expected) in [([339, 340, 339, 340], false), ([17; 4], true)] {
-        let mut log = ProblemLog::default();
+        let mut log = IncidentTracker::default();
         let mut is_found = false;
         for (second, last) in (1..).zip(lasts) {
             let mut view = with_short_log(ClusterTime::from_micros(second * 1_000_000), last, 340);
@@ -266,7 +289,7 @@ fn one_reading_of_a_short_log_is_no_finding() {
 #[test]
 fn member_that_says_why_it_has_no_leader_gets_no_time_to_find_one() {
     for cause in Cause::ALL.iter().copied().filter(|cause| cause.disables()) {
-        let mut log = ProblemLog::default();
+        let mut log = IncidentTracker::default();
         for second in 1..=3 {
             let mut view = polled(ClusterTime::from_micros(second * 1_000_000), 3, 7);
             view.nodes.iter_mut().for_each(|node| node.vitals.election_timeout = Some(ClusterDuration::from_secs(4)));

@@ -377,7 +377,9 @@ fn restart_without_a_start_time_is_dated_no_closer_than_it_is_known() {
     cluster.read(1, Reading::Odometer([9.0; 3]));
     cluster.next_run(40);
     cluster.read(1, Reading::Odometer([2.0; 3]));
-    assert_eq!(cluster.evaluate().coverage.notes, ["n1 restarted at most 40s ago"]);
+    let coverage = cluster.evaluate().coverage;
+    assert!(coverage.suspicions.iter().any(|it| it.text == "n1 restarted at most 40s ago"), "{coverage:?}");
+    assert_eq!(coverage.notes, [""; 0], "the start of a healthy member should not be mentioned");
 }
 
 #[test]

@@ -42,7 +42,7 @@ fn write_status_degrades_with_commit_delay() {
     assert_eq!(verdict(&with_commit_delay(700_000)), Verdict::Slow { lasted: ClusterDuration::from_millis(700) });
     assert_eq!(
         verdict(&with_commit_delay(4_200_000)),
-        Verdict::Stalled { lasted: Some(ClusterDuration::from_millis(4_200)) }
+        Verdict::Stalled { lasted: Some(ClusterDuration::from_millis(4_200)), is_lower_bound: false }
     );
     let mut view = healthy(3);
     change(&mut view.nodes[2], |report| report.metrics.applied_per_second = 0.0);
@@ -136,7 +136,7 @@ fn write_stall_is_timed_from_leader_step_down_before_followers_notice() {
     });
     // The followers have not noticed that the leader stepped down.
     assert_eq!(view.nodes[0].leader, Some(NodeId(3)));
-    assert_eq!(verdict(&view), Verdict::Stalled { lasted: Some(ClusterDuration::from_secs(2)) });
+    assert_eq!(verdict(&view), Verdict::Stalled { lasted: Some(ClusterDuration::from_secs(2)), is_lower_bound: false });
     assert_eq!(describe_writes(&view), "writes stalled for 2.0s: no leader, an election is due");
 }
 
@@ -384,6 +384,7 @@ fn header_shows_cause_duration_and_remedy_in_80_columns() {
     cut.faults = vec![fault("isolate n3")];
     let since_3_s = |mut view: ClusterView| {
         let interruption = Interruption {
+            is_lower_bound: false,
             logged: None,
             began: view.now.saturating_sub(ClusterDuration::from_secs(3)),
             noticed: None,

@@ -55,6 +55,7 @@ pub(crate) fn standing(view: &ClusterView) -> String {
         match super::tolerated_failures(view) {
             Some(0) => parts.push("none may fail".to_owned()),
             Some(spare) => parts.push(format!("{spare} may fail")),
+            None if view.knows_voters() => parts.push("unknown how many may fail".to_owned()),
             None => {}
         }
     }

@@ -3,7 +3,6 @@
 //! Events are dropped if the console falls behind, which leaves a gap in their numbers. Answers
 //! wait for space instead.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
@@ -12,10 +11,9 @@ use tokio::sync::mpsc::error::TrySendError;
 use super::Hub;
 use crate::insight;
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, ForecastEvaluation, Observation, OperationId, PastForecast,
-    RunState, journal,
+    Answer, ClusterEvent, ClusterEventKind, ForecastEvaluation, Observation, OperationId, PastForecast,
 };
-use crate::raft::{Index, NodeId};
+use crate::raft::Index;
 use crate::util::time::ClusterTime;
 
 /// The capacity of the channel that carries events and answers to the session.
@@ -31,21 +29,12 @@ pub(super) struct EventStream {
     missed: u64,
     /// The log index of the last applied command that was emitted.
     last_applied: Index,
-    /// The last run state that was emitted for each node.
-    run_states: BTreeMap<NodeId, RunState>,
 }
 
 impl EventStream {
     pub(super) fn new() -> Self {
         let (sender, receiver) = mpsc::channel(OBSERVATIONS_MAX);
-        Self {
-            sender,
-            receiver: Some(receiver),
-            last_number: 0,
-            missed: 0,
-            last_applied: Index::ZERO,
-            run_states: BTreeMap::new(),
-        }
+        Self { sender, receiver: Some(receiver), last_number: 0, missed: 0, last_applied: Index::ZERO }
     }
 
     pub(super) fn take_receiver(&mut self) -> mpsc::Receiver<Observation> {
@@ -158,32 +147,6 @@ impl Hub {
         self.publisher.record_event(&event);
         self.record_early_event(&event);
         self.events.send_event(event);
-    }
-
-    pub(super) fn emit_run_states(&mut self, view: &ClusterView) {
-        // Emit run state changes, except during shutdown, when they would look like crashes.
-        for node in &view.nodes {
-            let before = self.events.run_states.get(&node.id);
-            // Emit no event for a node that the console has not reached yet or has no route to.
-            if before.is_none() && (node.run_state == RunState::Connecting || node.indirect().is_out_of_reach) {
-                continue;
-            }
-            let changed =
-                before.is_none_or(|state| std::mem::discriminant(state) != std::mem::discriminant(&node.run_state));
-            if changed && !self.ended {
-                // A node in another process reports its start before the console has connected again.
-                if matches!(before, Some(RunState::Crashed { .. }))
-                    && view.session.hosting != crate::model::Hosting::InProcess
-                {
-                    self.emit_at(
-                        view.now,
-                        ClusterEventKind::Note { node: node.id, note: journal::RESTART_NOTE.to_owned() },
-                    );
-                }
-                self.events.run_states.insert(node.id, node.run_state.clone());
-                self.emit_at(view.now, ClusterEventKind::RunState { node: node.id, run_state: node.run_state.clone() });
-            }
-        }
     }
 
     pub(super) fn answer(&mut self, id: OperationId, answer: Answer) {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::alarms::mark_halted;
 use super::{Hub, divergence};
-use crate::insight::{ForecastTracker, HistoryTracker, MemberChanges, ProblemLog};
+use crate::insight::{ForecastTracker, HistoryTracker, IncidentTracker, MemberChanges};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterView, NodeView, Operation, OperationId, PastForecast, RunState, SafetyView,
     SessionView,
@@ -24,7 +24,7 @@ pub(super) struct Publisher {
     published_at: Instant,
     version: u64,
     history: HistoryTracker,
-    problems: ProblemLog,
+    incidents: IncidentTracker,
     members: MemberChanges,
     score: ForecastTracker,
 }
@@ -36,7 +36,7 @@ impl Publisher {
             published_at: now,
             version: 0,
             history: HistoryTracker::default(),
-            problems: ProblemLog::default(),
+            incidents: IncidentTracker::default(),
             members: MemberChanges::default(),
             score: ForecastTracker::default(),
         }
@@ -89,18 +89,23 @@ impl Hub {
 
     /// Adds the history and the findings to a new view, and reports what has changed.
     fn analyze(&mut self, view: &mut ClusterView) {
+        // The records of incidents are made from these events. At shutdown, the nodes would seem to crash.
+        for ClusterEvent { at, kind, .. } in self.publisher.incidents.update(view) {
+            if !self.ended {
+                self.emit_at(at, kind);
+            }
+        }
         if let Some(outage) = self.publisher.history.record_view(view) {
             self.emit_at(outage.ended.unwrap_or(view.now), ClusterEventKind::Outage(outage.outage(view.now)));
         }
         if let Some(past) = self.publisher.score.record_view(view) {
             self.emit_forecast(&past);
         }
-        self.emit_run_states(view);
         // The console reports its own changes to the members of a cluster that it started.
-        let mut events = if self.capabilities.owns_cluster { Vec::new() } else { self.publisher.members.update(view) };
-        events.extend(self.publisher.problems.update(view));
-        for event in events {
-            self.emit(event);
+        if !self.capabilities.owns_cluster {
+            for event in self.publisher.members.update(view) {
+                self.emit(event);
+            }
         }
     }
 

@@ -69,7 +69,7 @@ fn shows_event(state: &State, line: &EventLine) -> bool {
     }
 }
 
-fn event_text<'a>(state: &State, line: &'a EventLine) -> &'a str {
+pub(crate) fn event_text<'a>(state: &State, line: &'a EventLine) -> &'a str {
     line.milestone.as_ref().filter(|_| !state.panels.events.shows_all).unwrap_or(&line.text)
 }
 

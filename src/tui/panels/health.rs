@@ -64,7 +64,8 @@ pub(crate) fn verdict_label(view: &ClusterView) -> (&'static str, Slot) {
 /// safety rule is broken.
 pub(crate) fn summary(view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
     let (verdict, (words, slot)) = (insight::verdict(view), verdict_label(view));
-    let since = insight::unhealthy_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}", age(us)));
+    let more = if matches!(verdict, Verdict::Stalled { is_lower_bound: true, .. }) { "+" } else { "" };
+    let since = insight::unhealthy_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}{more}", age(us)));
     let pad = if slot == Slot::Violation { " " } else { "" };
     let short = vec![span(format!("{pad}{words}{}{pad}", since.unwrap_or_default()), theme.style(slot))];
     let mut long = short.clone();
@@ -89,7 +90,10 @@ fn throughput(per_second: Option<f32>, latency: Latency) -> String {
 
 fn fault_tolerance(view: &ClusterView, theme: &Theme) -> StatusItem {
     let (long, short, slot) = match insight::tolerated_failures(view) {
-        None => return status_item(7, vec![span("voters unknown", theme.style(Slot::Unknown))]),
+        None => {
+            let text = if view.knows_voters() { "margin unknown" } else { "voters unknown" };
+            return status_item(7, vec![span(text, theme.style(Slot::Unknown))]);
+        }
         Some(0) => ("no more nodes".to_owned(), "none".to_owned(), Slot::Warn),
         Some(spare) => (counted(spare, "more node", "more nodes"), spare.to_string(), Slot::Text),
     };

@@ -108,13 +108,13 @@ fn working_leader(view: &ClusterView) -> Option<&NodeView> {
 /// everything.
 fn experiment_tip(state: &State, view: &ClusterView) -> Option<String> {
     let key = |action| state.keymap.key_of(action);
-    let is_untouched = view.history.faults.is_empty() && view.clients.applied == 0 && view.load.is_none();
+    let is_untouched = view.history.faults().next().is_none() && view.clients.applied == 0 && view.load.is_none();
     if is_untouched && tour::suits(view) {
         return Some(format!("New here? {} starts a tour.", key(BrowseAction::Tour)));
     }
     let leader = working_leader(view)?;
-    let has_partitioned = view.history.faults.iter().any(|fault| fault.kind == FaultKind::Partition);
-    Some(if view.history.faults.is_empty() {
+    let has_partitioned = view.history.faults().any(|fault| fault.kind == FaultKind::Partition);
+    Some(if view.history.faults().next().is_none() {
         format!("Try: {} crashes the leader.", state.keys_for(leader.id, BrowseAction::Crash))
     } else if view.clients.applied == 0 {
         format!("Try: {} submits a write, such as SET city Oslo.", key(BrowseAction::Submit))

@@ -610,27 +610,30 @@ fn quit_ignores_faults_of_other_consoles() {
 }
 
 #[test]
-fn node_recovery_is_logged_as_event() {
+fn replay_of_an_earlier_release_says_when_a_node_has_returned() {
     use crate::model::{ClusterEvent, ClusterEventKind};
-    let mut screen = Screen::new(120, 40, views::partly_unreachable());
+    use crate::recording::{Record, SessionRecorder};
+    let mut recorder = SessionRecorder::new(usize::MAX);
     let reason = String::from("connection refused");
-    for (number, incarnation) in [
+    for (number, run_state) in [
         (1, RunState::Unreachable { since: RealTime::ZERO, reason }),
         (2, RunState::Running),
         (3, RunState::Paused),
-        (4, RunState::Running),
+        (5, RunState::Running),
     ] {
-        let kind = ClusterEventKind::RunState { node: NodeId(5), run_state: incarnation };
-        screen.observe(Observation::Event(std::sync::Arc::new(ClusterEvent {
-            number,
-            at: ClusterTime::from_micros(number),
-            kind,
-        })));
+        let kind = ClusterEventKind::RunState { node: NodeId(5), run_state };
+        recorder.record(number, Record::Event(ClusterEvent { number, at: ClusterTime::from_secs(number), kind }));
+        recorder.record(number, Record::View(Box::new(views::attached())));
     }
-    let reported: Vec<&str> = screen.state.events.lines.iter().map(|line| line.text.as_str()).collect();
+    let replay = crate::tui::replay::Replay::from_recording(recorder.recording(), Default::default());
+    let lines = replay.events().lines.iter().filter(|line| line.node == Some(NodeId(5)));
+    let reported: Vec<&str> = lines.map(|line| line.text.as_str()).collect();
     assert_eq!(reported.len(), 4, "{reported:?}");
     assert!(reported[0].contains("n5 is unreachable") && reported[0].contains("connection refused"));
-    assert_eq!((reported[1], reported[3]), ("n5 is reachable again after 0.0s", "n5 continues where it was frozen"));
+    assert_eq!(
+        [reported[1], reported[3]],
+        ["n5 is reachable again after 1.0s", "n5 continues where it was frozen after 2.0s"]
+    );
 }
 
 #[test]

@@ -343,12 +343,16 @@ fn arrows_and_vi_keys_navigate_panes() {
 fn event_selection_stays_fixed_as_events_arrive() {
     let mut screen = console();
     screen.keys("<tab><tab>jjj");
-    let before = screen.state.events.cursor;
-    assert!(before.is_some());
+    // An event that is dated back is inserted, which changes the serial numbers.
+    let shown = |screen: &Screen| {
+        let at = screen.state.events.cursor.unwrap();
+        [at.top, at.selected].map(|serial| screen.state.events.line(serial).map(|line| (line.at, line.text.clone())))
+    };
+    let before = shown(&screen);
     for observation in views::failover_events() {
         screen.observe(observation);
     }
-    assert_eq!(screen.state.events.cursor, before);
+    assert_eq!(shown(&screen), before);
     assert!(screen.shows(&["newer  F follow"]), "{}", screen.text());
     screen.keys("F");
     assert_eq!(screen.state.events.cursor, None);

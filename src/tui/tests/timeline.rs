@@ -42,12 +42,32 @@ fn lanes_show_terms_faults_and_outages() {
     let screen = opened(200, 60, "");
     for texts in [
         &["term", "t7", "t8"][..],
-        &["faults", "n1 crashed", "delay n3>n5 80ms", "slow-disk n2 200ms"],
+        &["n1 ", "down"],
+        &["n2 ", "slow-disk"],
+        &["cluster ", "delay"],
         &["verdict", "ok", "ok"],
         &["marks", "waited"],
         &["now", "n3 leads term 8", "writes ok"],
     ] {
         assert!(screen.shows(texts), "{texts:?}\n{}", screen.text());
+    }
+}
+
+#[test]
+fn no_incident_is_dropped_however_many_there_are() {
+    use crate::model::{FaultKind, Incident};
+    for (nodes, height) in [(3, 40), (9, 24), (25, 24)] {
+        let mut view = crate::support::views::healthy(nodes);
+        let began = |number: u64| ClusterTime::from_secs(2 + number * 3);
+        let incidents = (0..12).map(|number| {
+            let member = crate::raft::NodeId(nodes - number % nodes);
+            let kind = FaultKind::Found(crate::insight::Kind::Down);
+            Incident { ended: Some(began(number)), ..Incident::new(vec![member], kind, String::new(), began(number)) }
+        });
+        std::sync::Arc::make_mut(&mut view.history).incidents = incidents.collect();
+        let mut screen = Screen::new(80, height, view);
+        screen.keys("gt");
+        assert_eq!(screen.text().matches('█').count(), 12, "{}", screen.text());
     }
 }
 
@@ -69,7 +89,7 @@ fn timeline_keys_move_cursor_set_marks_and_jump_to_events() {
     assert!(screen.shows(&["before attaching"]), "{}", screen.text());
     screen.keys("<pgup><pgup><pgup>");
     assert_eq!(timeline(&screen).at_us, Some(-90_000_000), "nothing is known of the time before");
-    assert!(screen.shows(&["n1 starts an election for term 6"]), "{}", screen.text());
+    assert!(!screen.shows(&["n1 starts an election for term 6"]), "only milestones should be listed");
     screen.keys("<enter>");
     assert_eq!(screen.state.layout.focus(), Pane::Events);
     let selected = screen.state.events.cursor.and_then(|at| screen.state.events.line(at.selected));

@@ -179,15 +179,20 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         | ClusterEventKind::Forecast { .. }
         | ClusterEventKind::Clock { .. } => {}
     }
-    let returned = state.session.describe_return(cluster_event);
-    let Some(message) = narrate::describe_event(cluster_event).or(returned) else { return };
-    state.events.push(event_line(
-        &state.view,
-        cluster_event,
-        &message,
-        state.view.unix_time_at(cluster_event.at),
-        dropped.as_ref(),
-    ));
+    let Some(message) = narrate::describe_event(cluster_event) else { return };
+    let unix_time = state.view.unix_time_at(cluster_event.at);
+    let mut line = event_line(&state.view, cluster_event, &message, unix_time, dropped.as_ref());
+    if milestones::is_restart_of_process(&state.view, cluster_event) {
+        line.milestone = None;
+    }
+    if matches!(cluster_event.kind, ClusterEventKind::RunState { .. } | ClusterEventKind::Finding { .. }) {
+        let inserted = state.events.insert_by_time(line);
+        if let InputMode::Detail { of: Detail::Event(serial), .. } = &mut state.mode {
+            *serial += u64::from(*serial >= inserted);
+        }
+    } else {
+        state.events.push(line);
+    }
     let can_wait = state.display.is_steady && routine(cluster_event).is_some_and(Routine::is_normal_work);
     state.display.invalidate_if(!can_wait);
 }
@@ -282,9 +287,9 @@ fn tone(cluster_event: &ClusterEvent) -> Tone {
         ClusterEventKind::Node { event, .. } => {
             matches!(event.kind, EventKind::BecameLeader | EventKind::QuarantineLeft)
         }
-        ClusterEventKind::RunState { run_state, .. } => *run_state == crate::model::RunState::Running,
         ClusterEventKind::Finding { lasted, .. } => lasted.is_some(),
-        ClusterEventKind::Note { .. }
+        ClusterEventKind::RunState { .. }
+        | ClusterEventKind::Note { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Applied { .. }
         | ClusterEventKind::Faults { .. }

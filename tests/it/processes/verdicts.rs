@@ -78,7 +78,7 @@ fn is_healthy(view: &ClusterView) -> bool {
 /// Stalls every disk, so that nothing commits although all nodes can reach the leader.
 async fn check_stalled_disks(mut cluster: TestSession) {
     cluster.request_all_ok(&["submit SET a 1", "load 20/s", "slow-disk all 10s"]).await;
-    let is_stalled = |view: &ClusterView| matches!(verdict(view), Verdict::Stalled { lasted: Some(lasted) } if lasted.as_secs() >= 1);
+    let is_stalled = |view: &ClusterView| matches!(verdict(view), Verdict::Stalled { lasted: Some(lasted), .. } if lasted.as_secs() >= 1);
     let view = cluster.until("writes are stalled", is_stalled).await;
     assert_eq!(agreed_verdict(&view), "stalled");
     let explanation = diagnose(&view, None);

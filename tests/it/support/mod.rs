@@ -17,6 +17,8 @@ pub mod golden;
 pub mod hooked;
 pub mod http;
 #[cfg(target_os = "linux")]
+pub mod incidents;
+#[cfg(target_os = "linux")]
 pub mod lan;
 pub mod load;
 pub mod members;

@@ -6,7 +6,6 @@ use serde::Serialize;
 use crate::model::narrate::describe_leaderless;
 use crate::model::{ClusterView, EngineInfo, Hosting, Interruption, Pace};
 use crate::util::time::{ClusterTime, UnixTime};
-use crate::util::units::duration;
 
 /// Whether times are shown as times of day. A demo's are those of its own clock, as on the dashboard.
 pub(super) fn has_wall_clock(view: &ClusterView) -> bool {
@@ -68,7 +67,7 @@ pub(super) fn writes(view: &ClusterView) -> Vec<WriteSpan> {
 pub(super) fn outage_label(outage: &Interruption, now: ClusterTime) -> String {
     match &outage.logged {
         Some(logged) => describe_leaderless(logged.at_least),
-        None => duration(outage.outage(now).duration),
+        None => outage.length(now),
     }
 }
 
@@ -78,7 +77,7 @@ pub(super) fn worst_moment(view: &ClusterView) -> Option<ClusterTime> {
     let past = &view.history;
     let mut spans: Vec<_> = past.interruptions.iter().map(|it| it.began..it.ended.unwrap_or(view.now)).collect();
     if spans.is_empty() {
-        spans.extend(past.faults.iter().map(|it| it.began..it.ended.unwrap_or(view.now)));
+        spans.extend(past.incidents.iter().map(|it| it.began..it.ended.unwrap_or(view.now)));
     }
     let has_open_outage = past.interruptions.iter().any(|it| it.ended.is_none());
     spans.retain(|span| !has_open_outage || span.end == view.now);

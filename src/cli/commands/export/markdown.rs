@@ -56,7 +56,8 @@ fn outages(page: &mut Document, view: &ClusterView) {
         }
         let cause = insight::outage_cause(history, outage).to_string();
         let ongoing = if outage.ended.is_none() { ", until the end" } else { "" };
-        spans![began, literal(format!("{}{ongoing}", outage.outage(view.now))), plain(&cause)]
+        let length = if outage.is_lower_bound { outage.length(view.now) } else { outage.outage(view.now).to_string() };
+        spans![began, literal(format!("{length}{ongoing}")), plain(&cause)]
     });
     page.table(&["start", "duration", "cause"], rows);
 }
@@ -86,13 +87,18 @@ fn leaders(page: &mut Document, view: &ClusterView, elections: &BTreeSet<Term>) 
 }
 
 fn faults(page: &mut Document, view: &ClusterView) {
-    if view.history.faults.is_empty() {
+    let mut incidents: Vec<_> = view.history.incidents.iter().collect();
+    if incidents.is_empty() {
         return;
     }
+    incidents.sort_by_key(|incident| incident.began);
     page.heading(2, spans!["Faults and node downtime"]);
-    let rows = view.history.faults.iter().map(|fault| {
-        let lasted = fault.ended.map_or_else(|| "until the end".to_owned(), |ended| duration(ended.since(fault.began)));
-        spans![time(view, fault.began), literal(lasted), plain(&fault.text)]
+    let rows = incidents.into_iter().map(|incident| {
+        let lasted = match incident.ended {
+            Some(ended) => format!("{}{}", incident.bound.words(), duration(ended.since(incident.began))),
+            None => "until the end".to_owned(),
+        };
+        spans![time(view, incident.began), literal(lasted), plain(&incident.describe())]
     });
     page.table(&["start", "duration", "description"], rows);
 }

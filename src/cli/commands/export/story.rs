@@ -269,7 +269,7 @@ impl ReplayData {
         events.sort_by_key(|event| event.at);
         let past = &last.history;
         let leaders = past.leaders.iter();
-        let faults = past.faults.iter();
+        let faults = past.incidents.iter();
         if at.is_none()
             && let Some(worst) = lanes::worst_moment(&last)
             && let Some((ms, _)) = clock.iter().rfind(|(_, seen)| *seen <= worst)
@@ -292,7 +292,7 @@ impl ReplayData {
             events,
             messages,
             leaders: leaders.map(|item| (item.since, item.leader.to_string(), item.term.0)).collect(),
-            faults: faults.map(|item| (item.began, item.ended, item.text.clone())).collect(),
+            faults: faults.map(|item| (item.began, item.ended, item.describe())).collect(),
             writes: lanes::writes(&last),
             leader_ends: lanes::leader_ends(&last),
             outage_labels: past.interruptions.iter().map(|outage| lanes::outage_label(outage, last.now)).collect(),

@@ -34,6 +34,9 @@ const RATE_WINDOW_US: u64 = 2_000_000;
 /// another source's reading is newer by more than this.
 const OUTDATED_US: u64 = 1_200_000;
 
+/// A member whose position is overdue by this much has been out of reach.
+const GAP_US: u64 = 1_500_000;
+
 /// The number of revision samples to keep per member. Many are needed, because under write load few
 /// of them can be compared with another member's samples.
 const REVISIONS_MAX: usize = 64;
@@ -187,6 +190,9 @@ struct History {
     position: Option<(usize, RaftPosition)>,
     first_us: Option<u64>,
     role_since_us: u64,
+    /// When the position was last read, and when that last succeeded again after a gap.
+    position_us: u64,
+    returned_us: u64,
     leaderless_since_us: Option<u64>,
     /// An uncommitted index, and when it was first seen.
     backlog: Option<(u64, u64)>,
@@ -499,6 +505,10 @@ impl MemberTracker {
         is_new_connection: bool,
         directory: &mut Directory,
     ) {
+        if self.history.position.is_some() && now_us > self.history.position_us + self.spec.interval_us + GAP_US {
+            self.history.returned_us = now_us;
+        }
+        self.history.position_us = now_us;
         if is_new_connection {
             self.connected_us = self.slots[source].began_us;
         }

@@ -314,7 +314,9 @@ impl MemberTracker {
     /// during a normal election, so that is reported only after two election timeouts.
     fn read_probe(&self, now_us: u64) -> Option<ReadProbe> {
         let slot = self.with_role(SourceRole::Probe).next().filter(|slot| slot.error().is_none())?;
-        let for_us = slot.failing_us.or(slot.pending_us).map_or(0, |since_us| now_us.saturating_sub(since_us));
+        // While the console could not reach the member, its reads said nothing about it.
+        let since_us = slot.failing_us.or(slot.pending_us).map(|since_us| since_us.max(self.history.returned_us));
+        let for_us = since_us.map_or(0, |since_us| now_us.saturating_sub(since_us));
         let lasted = ClusterDuration::from_micros(for_us);
         let is_long = lasted > LONGEST_ELECTION.of(self.election_timeout());
         match slot.reading().and_then(|reading| reading.probe.as_ref()) {

@@ -60,7 +60,11 @@ pub fn check_worst_finding(diagnosis: &Diagnosis) -> Result<(), String> {
             return Err(format!("the dashboard does not show {worst} in\n{screen}"));
         }
     }
-    if is_in_event_log(&worst, &diagnosis.events) { Ok(()) } else { Err(format!("no event says {worst}")) }
+    if is_in_event_log(&worst, &diagnosis.events) {
+        Ok(())
+    } else {
+        Err(format!("no event in {:?} says {worst}", diagnosis.events))
+    }
 }
 
 fn is_in_event_log(worst: &Value, events: &[ClusterEventKind]) -> bool {
@@ -69,6 +73,13 @@ fn is_in_event_log(worst: &Value, events: &[ClusterEventKind]) -> bool {
         return true;
     }
     events.iter().any(|event| match event {
+        // All the ways in which a member loses the leader are one incident.
+        ClusterEventKind::Finding { kind, node: Some(node), .. }
+            if ["silent", "link-down", "isolated"].contains(&&**kind) =>
+        {
+            let is_same = ["silent", "link-down", "isolated", "no-leader"].iter().any(|kind| worst["kind"] == *kind);
+            is_same && worst["members"].as_array().is_some_and(|members| members.contains(&node.to_string().into()))
+        }
         ClusterEventKind::Finding { kind, .. } => worst["kind"] == **kind,
         ClusterEventKind::RunState { node, run_state } => {
             *run_state != RunState::Running && worst["members"][0] == node.to_string()

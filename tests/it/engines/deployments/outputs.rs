@@ -8,10 +8,11 @@ use raft_tui::cli::commands::observe::{Groups, Observer};
 use raft_tui::cli::commands::status::{self, StatusArguments};
 use raft_tui::cli::commands::why::{self, WhyArguments};
 use raft_tui::cli::commands::{Output, OutputArguments, groups};
-use raft_tui::engine::{EngineDescriptor, EngineOptions, attach};
+use raft_tui::engine::{AttachSpec, EngineDescriptor, EngineOptions, attach};
 use raft_tui::insight::NoService;
 use raft_tui::model::{Limits, Operation};
 use raft_tui::session::{ClusterError, Session};
+use raft_tui::transport::clock::ClusterClock;
 use tokio::time::{sleep, sleep_until};
 
 use super::replies::Tape;
@@ -130,7 +131,9 @@ pub async fn diagnose_with(
     members: u64,
     tape: Option<Arc<Tape>>,
 ) -> Diagnosis {
-    let session = match attach(engine.attach_spec(options.clone())).await {
+    // A replay runs in virtual time.
+    let spec = AttachSpec { clock: || ClusterClock::on_tokio_time(1, 1), ..engine.attach_spec(options.clone()) };
+    let session = match attach(spec).await {
         Ok((session, _)) => session,
         Err(ClusterError::NoRaftState { outage: Some(outage), .. }) => return diagnose_outage(&outage, members),
         Err(error) => {

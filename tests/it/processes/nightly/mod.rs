@@ -1,4 +1,5 @@
 //! Tests that take minutes and need root, or that need an idle machine.
 
 mod incidents;
+mod records;
 mod short_pauses;

@@ -1,7 +1,9 @@
-//! The timeline panel, which shows terms, leaders, faults and writes in lanes along a time axis.
+//! The timeline panel, which shows terms, leaders, members and writes in lanes along a time axis.
 //!
 //! Times are cluster time in microseconds, and are negative before the session began. The cursor is
 //! always visible. Periods without data are left blank.
+
+mod members;
 
 use std::time::Duration;
 
@@ -12,7 +14,7 @@ use ratatui::layout::Rect;
 use super::events;
 use crate::insight;
 use crate::model::EarlierEvent;
-use crate::model::{ClusterEventKind, FaultKind, RunState, TimelineSample, VerdictKind};
+use crate::model::{ClusterEventKind, TimelineSample, VerdictKind};
 use crate::raft::{EventKind, NodeId, Term};
 use crate::tui::action::TimelineAction;
 use crate::tui::effect::Effect;
@@ -47,12 +49,15 @@ pub(crate) const MARKS_MAX: usize = 20;
 /// The number of cursor steps across the visible period.
 const STEPS: i64 = 60;
 
-/// The width of a lane's label.
+/// The least and the greatest width of a lane's label.
 const LABEL_WIDTH: u16 = 9;
-/// The combined height of the axis and the fixed lanes.
-const LANES_HEIGHT: u16 = 8;
-/// The maximum height of the faults lane and of the marks lane.
-const FAULT_ROWS: u16 = 4;
+const LABEL_WIDTH_MAX: u16 = 22;
+/// The height of the axis, of the lanes that are always there, and of the line about the cursor.
+const FIXED_HEIGHT: u16 = 8;
+/// The maximum height of the marks lane.
+const MARK_ROWS: u16 = 4;
+/// The rows of the list that the marks leave alone.
+const LIST_ROWS: u16 = 5;
 
 /// The timeline state that persists while the timeline is closed.
 #[derive(Clone, Debug, Default)]
@@ -191,11 +196,9 @@ struct Sample {
     leader: Option<NodeId>,
 }
 
-/// A label attached to a point or period in time.
+/// A label attached to a point in time.
 struct Note {
     from_us: i64,
-    /// The end time, or `None` if the period is ongoing.
-    to_us: Option<i64>,
     text: String,
     slot: Slot,
 }
@@ -214,6 +217,7 @@ struct Lanes<'a> {
     glyphs: &'static Glyphs,
     from_us: i64,
     to_us: i64,
+    label_width: u16,
     columns: u16,
 }
 
@@ -229,41 +233,42 @@ pub(crate) fn draw(state: &State, timeline: &Timeline, theme: &Theme, area: Rect
     let note = [span(format!("{span_name}  + - zoom"), muted)];
     let inner = draw_popup(state, theme, "Timeline", &note, area, buf);
     let content_area = inset(inner);
-    let columns = content_area.width.saturating_sub(LABEL_WIDTH);
+    let rows = members::rows(&state.view, content_area.height.saturating_sub(FIXED_HEIGHT).max(1));
+    let label_width = rows.iter().map(|row| width(&row.label) + 1).fold(LABEL_WIDTH, u16::max).min(LABEL_WIDTH_MAX);
+    let columns = content_area.width.saturating_sub(label_width);
     if columns == 0 || content_area.height == 0 {
         return;
     }
     let glyphs = state.glyphs();
-    let lanes = Lanes { state, theme, glyphs, from_us, to_us, columns };
+    let lanes = Lanes { state, theme, glyphs, from_us, to_us, label_width, columns };
     let cells = lanes.cells();
-    let faults =
-        lanes.placed(&lanes.faults(), content_area.height.saturating_sub(LANES_HEIGHT + 6).clamp(1, FAULT_ROWS));
-    let fault_rows = faults.iter().map(|placed| placed.row + 1).max().unwrap_or(1);
     lanes.axis(content_area, buf);
     let mut row = 1;
-    let mut lane = |word: &'static str, rows: u16, buf: &mut Buffer| {
-        LineWriter::new(buf, content_area, row, state).write(word, muted);
+    let mut lane = |word: &str, rows: u16, buf: &mut Buffer| {
+        LineWriter::new(buf, content_area, row, state).field(&[span(word.to_owned(), muted)], label_width - 1);
         let popup_area =
-            Rect { x: content_area.x + LABEL_WIDTH, y: content_area.y + row, width: columns, height: rows };
+            Rect { x: content_area.x + label_width, y: content_area.y + row, width: columns, height: rows };
         row += rows;
         popup_area.intersection(content_area)
     };
     lanes.draw_segments(cells.iter().map(|cell| lanes.term(cell)), lane("term", 1, buf), buf);
     lanes.draw_segments(cells.iter().map(|cell| lanes.leader(cell)), lane("leader", 1, buf), buf);
-    lanes.notes(&faults, lane("faults", fault_rows, buf), buf);
+    for members in &rows {
+        lanes.draw_segments(lanes.states(members, &cells).into_iter(), lane(&members.label, 1, buf), buf);
+    }
     let per_second = |cell: &Sample| cell.moment.as_ref()?.per_second.map(f64::from);
     lanes.levels(&cells, per_second, lane("writes/s", 1, buf), buf);
     let p99_us = |cell: &Sample| cell.moment.as_ref()?.latency.p99.map(|p99| p99.as_micros() as f64);
     lanes.levels(&cells, p99_us, lane("p99", 1, buf), buf);
     lanes.draw_segments(cells.iter().map(|cell| lanes.verdict(cell)), lane("verdict", 1, buf), buf);
-    let spare_rows = content_area.height.saturating_sub(LANES_HEIGHT + 5 + fault_rows);
-    let marks = lanes.placed(&lanes.marks(), spare_rows.clamp(1, FAULT_ROWS));
+    let spare_rows = content_area.height.saturating_sub(FIXED_HEIGHT + LIST_ROWS + rows.len() as u16);
+    let marks = lanes.placed(&lanes.marks(), spare_rows.clamp(1, MARK_ROWS));
     lanes.notes(&marks, lane("marks", marks.iter().map(|placed| placed.row + 1).max().unwrap_or(1), buf), buf);
     let at_us = timeline.at_us.unwrap_or(to_us).clamp(from_us, to_us);
     let column = lanes.column(at_us.min(to_us - 1)).unwrap_or(columns - 1);
     if timeline.at_us.is_some() {
         let line = Rect {
-            x: content_area.x + LABEL_WIDTH + column,
+            x: content_area.x + label_width + column,
             y: content_area.y,
             width: 1,
             height: row.min(content_area.height),
@@ -389,16 +394,31 @@ impl Lanes<'_> {
         }
         let mut writer = LineWriter::new(buf, area, 0, self.state);
         let last = runs.len().saturating_sub(1);
-        for (at, (segment, count)) in runs.into_iter().enumerate() {
-            let Some(Segment { word, symbol, slot }) = segment else {
+        let mut unwritten: Option<Segment> = None;
+        for (at, (segment, mut count)) in runs.into_iter().enumerate() {
+            let Some(segment) = segment else {
                 writer.skip(u16::try_from(count).unwrap_or(u16::MAX));
                 continue;
             };
-            let used = usize::from(width(&word));
-            // A space separates each segment from the next.
-            let gap = if at == last { symbol } else { " " };
-            let text = if used < count { word + &symbol.repeat(count - used - 1) + gap } else { symbol.repeat(count) };
-            writer.write(&text, self.theme.style(slot));
+            // The label of a short segment follows it, if the next one has none.
+            if let Some(short) = unwritten.take()
+                && segment.word.is_empty()
+                && usize::from(width(&short.word)) < count
+            {
+                writer.write(&short.word, self.theme.style(short.slot));
+                count -= usize::from(width(&short.word));
+            }
+
+            let Segment { word, symbol, slot } = &segment;
+            let used = usize::from(width(word));
+            // A space separates each segment that has a label from the next.
+            let gap = if at == last || word.is_empty() { symbol } else { " " };
+            if used < count {
+                writer.write(&format!("{word}{}{gap}", symbol.repeat(count - used - 1)), self.theme.style(*slot));
+            } else {
+                writer.write(&symbol.repeat(count), self.theme.style(*slot));
+                unwritten = Some(segment);
+            }
         }
     }
 
@@ -422,19 +442,8 @@ impl Lanes<'_> {
         let mut ends = vec![0; usize::from(rows)];
         let mut placed = Vec::new();
         for note in notes {
-            let Some((first, last)) = self.range(note.from_us, note.to_us.unwrap_or(i64::MAX)) else { continue };
-            let long = last - first + 1;
-            let text = safe(&note.text);
-            let shown = width(&text);
-            let symbol = self.glyphs.horizontal;
-            let (extent, text) = match long {
-                1 => (String::from("^"), text),
-                _ if shown + 2 <= long => {
-                    let end = if note.to_us.is_none() { self.glyphs.to } else { "]" };
-                    (format!("[{text}{}{end}", symbol.repeat(usize::from(long - shown - 2))), String::new())
-                }
-                _ => (format!("[{}]", symbol.repeat(usize::from(long - 2))), text),
-            };
+            let Some(first) = self.column(note.from_us) else { continue };
+            let (extent, text) = (String::from("^"), safe(&note.text));
             // Near the right edge, put the text to the left of its marker.
             let is_before = first + width(&extent) + width(&text) > self.columns && first > width(&text);
             let begins = if is_before { first - width(&text) } else { first };
@@ -458,48 +467,20 @@ impl Lanes<'_> {
         }
     }
 
-    /// Returns notes for faults and for crashed or halted nodes.
-    fn faults(&self) -> Vec<Note> {
-        let past = &self.state.view.history;
-        let earlier = past.journals.events.iter().filter_map(|event| {
-            let text = match &event.event.kind {
-                ClusterEventKind::Faults { message } => message.clone(),
-                ClusterEventKind::RunState { node, run_state: RunState::Crashed { .. } } => format!("{node} crashed"),
-                ClusterEventKind::RunState { node, run_state: RunState::Stopped } => format!("{node} stopped"),
-                ClusterEventKind::RunState { node, run_state: RunState::Halted { .. } } => format!("{node} halted"),
-                _ => return None,
-            };
-            let at_us = position_us(event);
-            Some(Note { from_us: at_us, to_us: Some(at_us), text, slot: Slot::Warn })
-        });
-        let seen = past.faults.iter().map(|fault| Note {
-            from_us: fault.began.as_signed_micros(),
-            to_us: fault.ended.map(ClusterTime::as_signed_micros),
-            text: match fault.kind {
-                FaultKind::Freeze(node) => format!("{node} frozen"),
-                _ => fault.text.clone(),
-            },
-            slot: Slot::Warn,
-        });
-        earlier.chain(seen).collect()
-    }
-
     /// Returns notes for the user's marks and for write outages.
     fn marks(&self) -> Vec<Note> {
         let marked = self.state.panels.timeline.marks().iter().map(|(number, at_us)| Note {
             from_us: *at_us,
-            to_us: Some(*at_us),
             text: format!("m{number}"),
             slot: Slot::Key,
         });
         let stopped = self.state.view.history.interruptions.iter().map(|one| {
-            let outage = one.outage(self.state.view.now);
             let text = match &one.logged {
                 Some(logged) => crate::model::narrate::describe_leaderless(logged.at_least),
-                None => format!("waited {}", duration(outage.duration)),
+                None => format!("waited {}", one.length(self.state.view.now)),
             };
             let from_us = one.began.as_signed_micros();
-            Note { from_us, to_us: Some(from_us), text, slot: Slot::Bad }
+            Note { from_us, text, slot: Slot::Bad }
         });
         let mut notes: Vec<_> = marked.chain(stopped).collect();
         notes.sort_by_key(|note| note.from_us);
@@ -521,7 +502,7 @@ impl Lanes<'_> {
             } else {
                 format!("-{}", exact_duration(ago_us / 1_000_000 * 1_000_000))
             };
-            let column = LABEL_WIDTH + self.column(at_us.min(self.to_us - 1)).unwrap_or(self.columns);
+            let column = self.label_width + self.column(at_us.min(self.to_us - 1)).unwrap_or(self.columns);
             let column = if part == parts { column.saturating_sub(width(&text) - 1) } else { column };
             LineWriter::new(buf, content_area, 0, self.state).skip(column).write(&text, muted);
         }
@@ -562,13 +543,18 @@ impl Lanes<'_> {
             ));
         }
         LineWriter::new(buf, area, 0, self.state).spans(&line);
-        let by_then = |line: &&EventLine| is_now || event_time_us(line) <= at_us.min(now_us);
+        let is_shown = |line: &EventLine| line.milestone.is_some() || self.state.panels.events.shows_all();
+        let by_then = |line: &&EventLine| is_shown(line) && (is_now || event_time_us(line) <= at_us.min(now_us));
         let mut lines: Vec<_> = self.state.events.lines.iter().filter(by_then).collect();
         lines.sort_by_key(|line| event_time_us(line));
         for (row, line) in (1..area.height).zip(lines.into_iter().rev()) {
             let mut writer = LineWriter::new(buf, area, row, self.state);
             writer.field(&[span(events::format_time(self.state, line), muted)], LABEL_WIDTH).skip(1);
-            let text = truncate_at_word(&self.glyphs.transliterate(&line.text), writer.remaining(), self.glyphs);
+            let text = truncate_at_word(
+                &self.glyphs.transliterate(events::event_text(self.state, line)),
+                writer.remaining(),
+                self.glyphs,
+            );
             writer.write(&text, tone_style(self.theme, line.tone));
         }
     }

@@ -1,0 +1,325 @@
+//! Breaks simulated nodes from outside, and compares what an attached console reports with what was done.
+//!
+//! The session that owns the nodes applies the faults. The attached one learns only what a real node
+//! would tell it, through links that time out and reconnect as real ones do.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::cli::commands::export::markdown;
+use crate::cli::lines::LineFormat;
+use crate::cli::repeats::EventCollapser;
+use crate::engine::native::Spec;
+use crate::engine::native::simulated::start_with_dial;
+use crate::engine::{AttachSpec, attach};
+use crate::model::exchange::{ConnectionState, NodeEvent, SubscriptionLevel};
+use crate::model::grammar::{self, Grammar};
+use crate::model::{Capabilities, ClusterEventKind, ClusterView, ConnectFailure, Hosting, Incident, Pace};
+use crate::raft::rng::Rng;
+use crate::recording::{Record, Recording, SessionRecorder};
+use crate::server::Timing;
+use crate::server::control::client::SILENCE_TIMEOUT;
+use crate::session::Session;
+use crate::session::clock::SessionClock;
+use crate::session::hub::Hub;
+use crate::session::launcher::{ClusterInfo, Launcher};
+use crate::session::member::{Dial, MemberSnapshot, NodeHandle};
+use crate::support::incidents::{Episode, Fault, Kind, Line, Tally, episode, steps};
+use crate::transport::clock::ClusterClock;
+use crate::transport::net::{BoxFuture, Tcp};
+use crate::tui::replay::Replay;
+use crate::tui::seek::Seek;
+use crate::util::sweep::sweep;
+use crate::util::sync::lock;
+use crate::util::time::{ClusterDuration, ClusterTime};
+use crate::util::units::duration;
+
+const ELECTION_TIMEOUT: f64 = 0.3;
+const EPISODES: usize = 3;
+const CALM: Duration = Duration::from_secs(14);
+
+/// What stands between the console and the nodes.
+struct Outside {
+    rng: Rng,
+    active: Vec<Fault>,
+    /// When each restarted node began its run, by the simulation's clock. A real node's clock begins there.
+    started: BTreeMap<usize, ClusterDuration>,
+}
+
+/// The console's connection to one node.
+struct Link {
+    outside: Arc<Mutex<Outside>>,
+    member: usize,
+    node: Arc<dyn NodeHandle>,
+    connection: Mutex<Connection>,
+}
+
+#[derive(Default)]
+struct Connection {
+    last: Option<MemberSnapshot>,
+    retry_at: Option<Instant>,
+    is_current: bool,
+}
+
+impl Link {
+    fn started(&self) -> ClusterDuration {
+        lock(&self.outside).started.get(&self.member).copied().unwrap_or_default()
+    }
+
+    /// Returns what the node reports, without the faults that its owner has injected.
+    fn report(&self) -> MemberSnapshot {
+        let mut snapshot = self.node.snapshot();
+        if let Some(state) = snapshot.state.as_mut().map(Arc::make_mut) {
+            let own = |at: ClusterTime| at.saturating_sub(self.started());
+            state.faults.clear();
+            state.links.clear();
+            state.now = own(state.now);
+            for link in &mut state.environment.links {
+                link.due_since = own(link.due_since);
+                link.last_received = link.last_received.map(own);
+            }
+        }
+        snapshot
+    }
+
+    fn obstacle(&self) -> Option<ConnectFailure> {
+        let outside = lock(&self.outside);
+        let has =
+            |kind| outside.active.iter().any(|it| it.kind == kind && (it.member == self.member || kind == Kind::Blind));
+        if has(Kind::Hide) || has(Kind::Blind) {
+            Some(ConnectFailure::Timeout)
+        } else if has(Kind::Kill) {
+            Some(ConnectFailure::Refused)
+        } else {
+            has(Kind::Freeze).then_some(ConnectFailure::NoAnswer)
+        }
+    }
+}
+
+impl NodeHandle for Link {
+    fn snapshot(&self) -> MemberSnapshot {
+        let now = Instant::now();
+        let report = self.report();
+        let obstacle = self.obstacle();
+        let Connection { last, retry_at, is_current } = &mut *lock(&self.connection);
+        let last = last.get_or_insert_with(|| report.clone());
+        let has_worked = last.connection != ConnectionState::Connecting;
+
+        let is_due = retry_at.is_none_or(|at| now >= at);
+        *is_current = obstacle.is_none() && is_due && (report.connection == ConnectionState::Live || !has_worked);
+        if *is_current {
+            *last = report;
+            *retry_at = None;
+            return last.clone();
+        }
+
+        // A closed port shows at once, and silence only after a timeout.
+        let has_timed_out = last.last_seen_at.is_some_and(|at| now - at > SILENCE_TIMEOUT);
+        if let Some(failure) = obstacle
+            && is_due
+            && (failure == ConnectFailure::Refused || has_timed_out)
+        {
+            let since = if let ConnectionState::Lost { since, .. } = last.connection { since } else { now };
+            let message = failure.name().to_owned();
+            last.connection = ConnectionState::Lost { message, failure: Some(failure), since, refused: false };
+            *retry_at = Some(now + Duration::from_millis(lock(&self.outside).rng.below(3_000)));
+        }
+        last.clone()
+    }
+
+    fn take_events(&self) -> Vec<NodeEvent> {
+        let mut events = self.node.take_events();
+        let is_current = lock(&self.connection).is_current;
+        events.retain_mut(|event| {
+            let NodeEvent::Event(event) = event else { return false };
+            event.at = event.at.saturating_sub(self.started());
+            is_current && matches!(event.kind, ClusterEventKind::Node { .. })
+        });
+        events
+    }
+
+    fn follow(&self, detail: SubscriptionLevel) {
+        self.node.follow(detail);
+    }
+}
+
+struct Remote {
+    names: Vec<String>,
+    dial: Dial,
+    outside: Arc<Mutex<Outside>>,
+}
+
+impl Launcher for Remote {
+    fn capabilities(&self) -> Capabilities {
+        attach::CAPABILITIES
+    }
+
+    fn info(&self) -> ClusterInfo {
+        let (name, data_dir) = Default::default();
+        ClusterInfo { name, hosting: Hosting::Attached, seed: 0, data_dir, pace: Pace::REAL }
+    }
+
+    fn clock(&self) -> Arc<dyn SessionClock> {
+        Arc::new(ClusterClock::on_tokio_time(1, 1))
+    }
+
+    fn dial(&self) -> Dial {
+        let (names, dial, outside) = (self.names.clone(), Arc::clone(&self.dial), Arc::clone(&self.outside));
+        Arc::new(move |address| {
+            let member = names.iter().position(|name| name == address).expect("the address should be a node's");
+            Arc::new(Link { outside: Arc::clone(&outside), member, node: dial(address), connection: Mutex::default() })
+        })
+    }
+
+    fn addresses(&self) -> Vec<String> {
+        self.names.clone()
+    }
+
+    fn shutdown(&mut self) -> BoxFuture<'_, String> {
+        Box::pin(std::future::ready(String::new()))
+    }
+}
+
+async fn run(owner: &Session, line: &str) {
+    let answer = owner.request(grammar::parse(line).unwrap(), None).await.unwrap();
+    assert!(answer.is_ok(), "`{line}` got {answer:?}");
+}
+
+/// Applies the faults of an episode, and gives them the times at which that happened.
+async fn apply(faults: &mut [Fault], owner: &Session, outside: &Mutex<Outside>, origin: Instant) {
+    let began = Instant::now();
+    for step in steps(faults) {
+        sleep_until(began + Duration::from_secs_f64(step.at)).await;
+        let fault = &mut faults[step.fault];
+        let node = format!("n{}", fault.member + 1);
+        if step.begins {
+            fault.time.start = origin.elapsed().as_secs_f64();
+            lock(outside).active.push(fault.clone());
+        } else {
+            fault.time.end = origin.elapsed().as_secs_f64();
+            let mut outside = lock(outside);
+            outside.active.retain(|it| (it.kind, it.member) != (fault.kind, fault.member));
+            if fault.kind == Kind::Kill {
+                outside.started.insert(fault.member, Pace::REAL.to_cluster(origin.elapsed()));
+            }
+        }
+        let verb = match (fault.kind, step.begins) {
+            (Kind::Kill, true) => "crash",
+            (Kind::Kill, false) => "restart",
+            (Kind::Freeze, true) => "freeze",
+            (Kind::Freeze, false) => "thaw",
+            (Kind::Firewall, true) => "cut",
+            (Kind::Firewall, false) => "heal",
+            (Kind::Hide | Kind::Blind, _) => continue,
+        };
+        run(owner, &format!("{verb} {node}")).await;
+
+        // Healing one node also heals its link to another one that is cut off.
+        let active = lock(outside).active.clone();
+        for other in active.iter().filter(|it| verb == "heal" && it.kind == Kind::Firewall) {
+            run(owner, &format!("cut n{}", other.member + 1)).await;
+        }
+    }
+}
+
+async fn try_seed(seed: u64, tally: &mut Tally) {
+    let mut rng = Rng::new(seed);
+    let nodes = if seed.is_multiple_of(3) { 5 } else { 3 };
+    let origin = Instant::now();
+    let spec = Spec { seed, link_delay_us: 2_000, timing: Timing::PROCESS, ..Spec::new(nodes).real_time() };
+    let (owner, dial) = start_with_dial(&spec);
+
+    let names: Vec<_> = (1..=nodes).map(|id| format!("n{id}")).collect();
+    let outside = Arc::new(Mutex::new(Outside { rng: rng.fork(1), active: Vec::new(), started: BTreeMap::new() }));
+    let remote = Remote { names: names.clone(), dial, outside: Arc::clone(&outside) };
+    let config = AttachSpec { follow_events: true, ..AttachSpec::new(Arc::new(Tcp), Vec::new()) }.dialer_and_config().1;
+    let (console, _) = Hub::new(config, Box::new(remote)).serve();
+    let mut events = console.subscribe();
+    let mut watch = EventCollapser::new(LineFormat::Json);
+
+    let mut recorder = SessionRecorder::new(usize::MAX);
+    let mut all_lines = Vec::new();
+    let mut views = console.view.clone();
+
+    run(&owner, "wait converged").await;
+    if seed.is_multiple_of(2) {
+        run(&owner, "load 5/s").await;
+    }
+    sleep(Duration::from_secs(6)).await;
+    while events.try_recv().is_ok() {}
+
+    for number in 0..EPISODES {
+        let mut faults = episode(&mut rng, names.len(), ELECTION_TIMEOUT);
+        let mut lines = Vec::new();
+        let happen = async {
+            apply(&mut faults, &owner, &outside, origin).await;
+            sleep(CALM).await;
+        };
+        let follow = async {
+            while views.changed().await.is_ok() {
+                let view = views.borrow_and_update().clone();
+                while let Ok(event) = events.try_recv() {
+                    for json in watch.lines(&event, None) {
+                        lines.extend(Line::of(&serde_json::from_str(&json).unwrap(), 0.0));
+                    }
+                    recorder.record(view.now.as_millis(), Record::Event((*event).clone()));
+                }
+                // A recording leaves out most views.
+                recorder.record_steady(view.now.as_millis(), &view, ClusterDuration::from_secs(1));
+            }
+        };
+        tokio::select! {
+            biased;
+            () = happen => {}
+            () = follow => panic!("the session has ended"),
+        }
+        let label = format!("seed {seed}, episode {number}");
+        Episode { label, names: &names, faults: &faults, lines: &lines, tolerance: 0.5 }.compare(tally);
+        all_lines.extend(lines);
+    }
+    compare_outputs(seed, &all_lines, &console.latest(), recorder.recording(), tally);
+}
+
+/// Checks that the live records, a replay and an export all say what `watch` has said.
+fn compare_outputs(seed: u64, lines: &[Line], live: &ClusterView, recording: Recording, tally: &mut Tally) {
+    let report = markdown::page(recording.clone(), Grammar::default());
+    let mut replay = Replay::from_recording(recording, Grammar::default());
+    replay.seek(Seek::Last);
+    let records = &live.history.incidents;
+    let replayed = &replay.view().history.incidents;
+    tally.check("all outputs agree", records == replayed, || format!("seed {seed}: {records:#?} and {replayed:#?}"));
+
+    let listed: Vec<_> = replay.events().lines.iter().filter_map(|line| line.milestone.as_ref()).collect();
+    let ends: Vec<_> = lines.iter().filter(|line| line.is_end && line.node.is_some()).collect();
+    for line in &ends {
+        let is_its_record = |record: &&Incident| {
+            record.ended.is_some_and(|ended| (ended.since_start().as_micros() as f64 / 1e6 - line.at).abs() < 1e-3)
+                && record.members.first().map(ToString::to_string) == line.node
+                && record.is_restart == line.text.contains(" restarts ")
+        };
+        let is_exported = |record: &Incident| report.contains(&duration(record.ended.unwrap().since(record.began)));
+        let agrees = listed.contains(&&line.text) && records.iter().find(is_its_record).is_some_and(is_exported);
+        tally.check("all outputs agree", agrees, || format!("seed {seed}: {line:?} in {records:#?}"));
+    }
+    let of_members = records.iter().filter(|record| !record.members.is_empty() && record.ended.is_some()).count();
+    tally.check("all outputs agree", of_members == ends.len(), || format!("seed {seed}: {ends:#?} and {records:#?}"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn each_fault_from_outside_has_one_true_record() {
+    #[tokio::main(flavor = "current_thread", start_paused = true)]
+    async fn in_virtual_time(seed: u64, tally: &mut Tally) {
+        try_seed(seed, tally).await;
+    }
+    let range = std::env::var("INCIDENT_SEEDS").unwrap_or_else(|_| format!("1-{}", sweep(5, 100)));
+    let (first, last) = range.split_once('-').expect("the seeds should be given as FIRST-LAST");
+    let mut tally = Tally::default();
+    for seed in first.parse().unwrap()..=last.parse().unwrap() {
+        in_virtual_time(seed, &mut tally);
+    }
+    tally.conclude();
+}
