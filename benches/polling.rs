@@ -84,7 +84,7 @@ impl Console {
         let tunnels = HOSTS.iter().map(|host| tunnel(host, Arc::clone(&counts))).collect::<Result<Vec<_>>>()?;
         let endpoints = format!("{}://{}", if uses_tls { "etcd+tls" } else { "etcd" }, tunnels.join(","));
         let mut command = Command::new(program);
-        command.args(["watch", "--no-discover", "--endpoints", &endpoints]).stdout(Stdio::piped());
+        command.args(["watch", "--no-discover", "-o", "jsonl", "--endpoints", &endpoints]).stdout(Stdio::piped());
         if uses_tls {
             command.arg("--tls-ca").arg(directory.join("cert"));
         }
@@ -92,7 +92,9 @@ impl Console {
         let lines = BufReader::new(process.0.stdout.take().context("no pipe")?).lines().map_while(Result::ok);
         let (sender, returns) = mpsc::channel();
         thread::spawn(move || {
-            lines.filter(|line| line.contains("reachable again")).try_for_each(|_| sender.send(Instant::now()))
+            // The line about the incident comes only once that is certainly over.
+            let reaches_all = |line: &String| line.starts_with(r#"{"e":"status""#) && !line.contains("unreachable");
+            lines.filter(reaches_all).try_for_each(|_| sender.send(Instant::now()))
         });
         Ok(Self { counts, returns, _process: process })
     }

@@ -208,7 +208,7 @@ kinds! {
     /// A member is defragmenting, and serves no clients meanwhile.
     Defragmenting: "defragmenting", Some(Disk), Fault, Clear, Subject, "{} has finished defragmenting";
     /// A member restarts again and again.
-    Restarts: "restarts", Some(Process), Fault, Measured, Subject, "{} has stopped restarting",
+    Restarts: "restarts", Some(Process), Fault, Measured, Subject, "the warning about the restarts of {} is over",
         explains [SlowProcess, SlowNetwork];
     /// A member is slow under the load of its clients.
     Overloaded: "overloaded", Some(Clients), Fault, Measured, Subject, "{} is no longer overloaded",

@@ -14,7 +14,7 @@ use self::signs::{Key, Sign};
 use super::doubts::Doubts;
 use super::evidence::Evidence;
 use super::finding::Subject;
-use super::kind::{Course, Kind, Role, Trait};
+use super::kind::{Course, Kind, Resource, Role, Trait};
 use crate::model::incident::RESTARTS;
 use crate::model::{Bound, ClusterEvent, ClusterEventKind, ClusterView, Hosting, NodeView};
 use crate::raft::NodeId;
@@ -45,6 +45,8 @@ struct Open {
     not_before: ClusterTime,
     is_told: bool,
     last_seen: ClusterTime,
+    /// Whether it could not be seen for some time since then.
+    was_hidden: bool,
     /// Since when it has been seen to be absent.
     absent_since: Option<ClusterTime>,
     /// How often it has come back.
@@ -157,11 +159,20 @@ impl IncidentTracker {
                     }
                 }
                 let not_before = if is_dated_back { now + SHORTEST_SIGN } else { now };
-                Open { sign, not_before, is_told: false, last_seen: now, absent_since: None, returns: 0 }
+                Open {
+                    sign,
+                    not_before,
+                    is_told: false,
+                    last_seen: now,
+                    was_hidden: false,
+                    absent_since: None,
+                    returns: 0,
+                }
             }
         };
         open.returns += usize::from(open.absent_since.take().is_some());
-        open.last_seen = now;
+        open.last_seen = now.saturating_sub(evidence.to_cluster(evidence.newest_report_age.unwrap_or_default()));
+        open.was_hidden = false;
 
         if !open.is_told {
             if open.sign.may_be_symptom {
@@ -192,7 +203,8 @@ impl IncidentTracker {
     fn hold_back_symptom(&self, evidence: &Evidence<'_>, open: &mut Open) {
         let Key { subject, kind } = &open.sign.key;
         let row = kind.row();
-        let is_figure = row.course == Course::Measured;
+        // A disk is judged by its latest syncs. The other figures count over minutes.
+        let has_memory = row.course == Course::Measured && row.resource != Some(Resource::Disk);
         let settle = evidence.settle_time();
         let members = subject.members();
         let concerned = self.members.iter().filter(|(id, _)| members.contains(id) || row.role == Role::SideEffect);
@@ -201,11 +213,15 @@ impl IncidentTracker {
             Kind::Silent => member.absent_at,
             Kind::LinkDown => member.absent_at.max(member.impaired_at),
             // The console also times its own calls to a member.
-            _ if is_figure => member.absent_at.max(member.faulty_at).max(member.unseen_at),
+            _ if has_memory => member.absent_at.max(member.faulty_at).max(member.unseen_at),
             _ => member.absent_at.max(member.faulty_at),
         };
         let Some(faulty_at) = concerned.filter_map(|(_, member)| last_fault(member)).max() else { return };
-        let (window, delay) = if is_figure { (HOVER_TIME, MEMORY_TIME) } else { (settle, settle) };
+        let (window, delay) = match row.course {
+            _ if has_memory => (HOVER_TIME, MEMORY_TIME),
+            Course::Measured => (settle, HOVER_TIME),
+            Course::Clear => (settle, settle),
+        };
         if open.sign.began < faulty_at + window {
             open.sign.began = open.sign.began.max(faulty_at);
             open.not_before = open.not_before.max(faulty_at + delay);
@@ -228,7 +244,7 @@ impl IncidentTracker {
             self.emit(open.sign.began, open.sign.event.clone());
         }
         if open.absent_since.is_none() && !evidence.shows_end_of(key) {
-            return Some(open);
+            return Some(Open { was_hidden: true, ..open });
         }
 
         let absent_since = *open.absent_since.get_or_insert(now);
@@ -247,17 +263,18 @@ impl IncidentTracker {
         if let Some(node) = node.filter(|_| is_new_process) {
             self.members.entry(node.id).or_default().process = None;
             self.end_with_restart(evidence, node.id, &open.sign, absent_since);
-        } else if absent_since.since(open.last_seen) > 2 * evidence.patience() && key.kind != Kind::WritesUnknown {
+        } else if open.was_hidden && absent_since.since(open.last_seen) > evidence.patience() / 2 {
             // It has ended at some time at which that could not be seen.
             open.sign.bound = Bound::AtLeast;
-            self.end(evidence.view, &open, open.last_seen);
+            self.end(evidence, &open, open.last_seen);
         } else {
-            self.end(evidence.view, &open, absent_since);
+            self.end(evidence, &open, absent_since);
         }
         None
     }
 
-    fn end(&mut self, view: &ClusterView, open: &Open, ended: ClusterTime) {
+    fn end(&mut self, evidence: &Evidence<'_>, open: &Open, ended: ClusterTime) {
+        let view = evidence.view;
         let Sign { key: Key { subject, kind }, began, bound, .. } = &open.sign;
         // The end of an outage has an event of its own, with its phases, if it was seen.
         let outage = view.history.interruptions.last().filter(|outage| !outage.is_lower_bound);
@@ -274,7 +291,16 @@ impl IncidentTracker {
         if open.returns > 0 && kind.row().course == Course::Measured {
             let _ = write!(text, ", in which it came back {}", counted(open.returns, "time", "times"));
         }
-        self.emit(ended.max(*began), ending(subject.members().first().copied(), open.sign.kind, text, lasted));
+
+        let member = subject.members().first().copied();
+        let process = member.and_then(|id| self.process_of(evidence, view.node(id)?));
+        if open.sign.kind == Kind::Unreachable
+            && open.sign.bound == Bound::Exact
+            && matches!(process, Some((_, Some(_))))
+        {
+            text += "; it is the same process";
+        }
+        self.emit(ended.max(*began), ending(member, open.sign.kind, text, lasted));
     }
 
     fn end_with_restart(&mut self, evidence: &Evidence<'_>, node: NodeId, sign: &Sign, started: ClusterTime) {

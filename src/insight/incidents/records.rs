@@ -135,11 +135,10 @@ fn add_finding(view: &ClusterView, event: &ClusterEvent, all: &mut Vec<Incident>
     incident.ended = Some(event.at);
     incident.bound = Bound::of_ending(text);
     incident.is_restart = kind.is(Trait::RunState) && text.contains(RESTARTS);
-    match known {
-        Some(known) => *known = Incident { text: std::mem::take(&mut known.text), ..incident },
-        None => {
-            let text = node.map_or(incident.text, |node| format!("{node} {}", kind.name()));
-            all.push(Incident { text, ..incident });
-        }
+    if let Some(known) = known {
+        *known = Incident { text: std::mem::take(&mut known.text), ..incident };
+    } else {
+        let text = node.map_or(incident.text, |node| format!("{node} {}", kind.name()));
+        all.push(Incident { text, ..incident });
     }
 }

@@ -129,8 +129,11 @@ impl Evidence<'_> {
         if self.is_in_sight(node) || is_first_contact || is_starting || node.indirect().is_out_of_reach {
             return None;
         }
+        // The message of a timeout says how long ago the silence began, but the line is dated then.
+        let is_timeout =
+            matches!(node.failure(), Some(ConnectFailure::Timeout | ConnectFailure::NoAnswer | ConnectFailure::Other));
         let reason = match &node.run_state {
-            RunState::Unreachable { reason, .. } => reason.clone(),
+            RunState::Unreachable { reason, .. } if !is_timeout || node.native.is_none() => reason.clone(),
             _ => "it has stopped reporting".to_owned(),
         };
         if self.is_vouched_for(node) {
@@ -265,7 +268,7 @@ impl Evidence<'_> {
             Subject::Cluster if finding.kind.is_about_writes() => {
                 let verdict = self.verdict();
                 let text = finding.text.replacen(&verdict.to_string(), verdict.name(), 1);
-                let lasted = verdict.waited().or(self.newest_report_age.map(|age| self.to_cluster(age)));
+                let lasted = verdict.waited().or_else(|| self.newest_report_age.map(|age| self.to_cluster(age)));
                 let sign = Sign::new(Subject::Cluster, sign.kind, text, now.saturating_sub(lasted.unwrap_or_default()));
                 Sign {
                     wait: Some(if sign.kind == Kind::WritesUnknown {

@@ -169,7 +169,8 @@ impl Evidence<'_> {
             if let (None, status @ (Verdict::Slow { .. } | Verdict::Stalled { .. })) = (last.ended, verdict(view)) {
                 outage.duration = status.waited().unwrap_or(outage.duration);
             }
-            return Reason::Interrupted { outage, cause: Box::new(outage_cause(&view.history, last)) };
+            let cause = Box::new(outage_cause(&view.history, last));
+            return Reason::Interrupted { outage, cause, is_lower_bound: last.is_lower_bound };
         }
         // The session records no outage until it has seen a leader, so the current stall may be
         // missing from `interruptions`.
@@ -264,5 +265,9 @@ struct Leadership {
 
 fn interrupted(outage: OutagePhases, view: &ClusterView) -> Reason {
     let explanation = Evidence::of(view).obstacle().cloned().unwrap_or(Reason::NoLeader { not_reporting: Vec::new() });
-    Reason::Interrupted { outage, cause: Box::new(explanation) }
+    Reason::Interrupted {
+        outage,
+        cause: Box::new(explanation),
+        is_lower_bound: view.session.hosting == Hosting::Attached,
+    }
 }

@@ -461,6 +461,7 @@ pub enum Reason {
     Interrupted {
         outage: OutagePhases,
         cause: Box<Self>,
+        is_lower_bound: bool,
     },
     /// The servers' logs show a period without a leader.
     LoggedOutage(LoggedOutage),

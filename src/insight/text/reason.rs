@@ -583,7 +583,10 @@ impl fmt::Display for Reason {
             Self::FaultTolerance { spare, .. } => {
                 write!(f, "{} may fail before writes stop", counted(*spare, "more node", "more nodes"))
             }
-            Self::Interrupted { outage, cause: reason } => write!(f, "writes stopped {outage}: {reason}"),
+            Self::Interrupted { outage, cause, is_lower_bound: true } => {
+                write!(f, "writes stopped for at least {}: {cause}", duration(outage.duration))
+            }
+            Self::Interrupted { outage, cause: reason, .. } => write!(f, "writes stopped {outage}: {reason}"),
             Self::LoggedOutage(outage) => {
                 write!(f, "{}: {}", crate::model::narrate::describe_leaderless(outage.at_least), outage.cause)
             }

@@ -625,7 +625,8 @@ fn replay_of_an_earlier_release_says_when_a_node_has_returned() {
         recorder.record(number, Record::Event(ClusterEvent { number, at: ClusterTime::from_secs(number), kind }));
         recorder.record(number, Record::View(Box::new(views::attached())));
     }
-    let replay = crate::tui::replay::Replay::from_recording(recorder.recording(), Default::default());
+    let replay =
+        crate::tui::replay::Replay::from_recording(recorder.recording(), crate::model::grammar::Grammar::default());
     let lines = replay.events().lines.iter().filter(|line| line.node == Some(NodeId(5)));
     let reported: Vec<&str> = lines.map(|line| line.text.as_str()).collect();
     assert_eq!(reported.len(), 4, "{reported:?}");

@@ -88,7 +88,7 @@ fn member_without_a_pod_is_down_unless_kubectl_fails() {
 #[ignore = "real time"]
 fn why_quotes_the_state_and_the_last_exit_of_a_pod() {
     const STATE: &str =
-        "is not running (CrashLoopBackOff); its container raft last ended with exit code 137 (OOMKilled)";
+        "is not running; its container raft waits (CrashLoopBackOff) and last ended with exit code 137 (OOMKilled)";
     let mut cluster = start();
     let dir = &cluster.root.path().to_owned();
     let mut pods = [pod(1, 1), pod(2, 2), pod(3, 3)];

@@ -117,7 +117,7 @@ impl Line {
     /// Whether the length that the text states fits one of `seconds`.
     fn states_length(&self, seconds: f64, tolerance: f64) -> bool {
         let Some((_, rest)) = self.text.rsplit_once(" after ") else { return false };
-        let mut number = rest.trim_start_matches(|c: char| !c.is_ascii_digit()).split([' ', ',']);
+        let mut number = rest.trim_start_matches(|c: char| !c.is_ascii_digit()).split([' ', ',', ';']);
         let stated = number.next().and_then(|it| it.strip_suffix('s')).and_then(|it| it.parse::<f64>().ok());
         stated.is_some_and(|stated| {
             // From ten seconds on, the text has whole seconds.
@@ -147,6 +147,7 @@ impl Tally {
     }
 
     /// Prints the counts, and fails if any check has.
+    #[allow(clippy::print_stdout, reason = "the counts are the result of a sweep")]
     pub fn conclude(&self) {
         for (name, (made, failed)) in &self.counts {
             println!("{failed:5} of {made:5} fail: {name}");

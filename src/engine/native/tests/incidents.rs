@@ -184,7 +184,8 @@ impl Launcher for Remote {
 }
 
 async fn run(owner: &Session, line: &str) {
-    let answer = owner.request(grammar::parse(line).unwrap(), None).await.unwrap();
+    let operation = grammar::parse(line).expect("the line should be valid");
+    let answer = owner.request(operation, None).await.expect("the session should be open");
     assert!(answer.is_ok(), "`{line}` got {answer:?}");
 }
 
@@ -263,7 +264,7 @@ async fn try_seed(seed: u64, tally: &mut Tally) {
                 let view = views.borrow_and_update().clone();
                 while let Ok(event) = events.try_recv() {
                     for json in watch.lines(&event, None) {
-                        lines.extend(Line::of(&serde_json::from_str(&json).unwrap(), 0.0));
+                        lines.extend(Line::of(&serde_json::from_str(&json).expect("the line should be JSON"), 0.0));
                     }
                     recorder.record(view.now.as_millis(), Record::Event((*event).clone()));
                 }
@@ -300,7 +301,8 @@ fn compare_outputs(seed: u64, lines: &[Line], live: &ClusterView, recording: Rec
                 && record.members.first().map(ToString::to_string) == line.node
                 && record.is_restart == line.text.contains(" restarts ")
         };
-        let is_exported = |record: &Incident| report.contains(&duration(record.ended.unwrap().since(record.began)));
+        let is_exported =
+            |record: &Incident| report.contains(&duration(record.ended.unwrap_or_default().since(record.began)));
         let agrees = listed.contains(&&line.text) && records.iter().find(is_its_record).is_some_and(is_exported);
         tally.check("all outputs agree", agrees, || format!("seed {seed}: {line:?} in {records:#?}"));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{Lanes, Sample, Segment, node_of, position_us};
 use crate::insight::Kind;
-use crate::model::{ClusterEventKind, ClusterView, FaultKind, Incident, VerdictKind};
+use crate::model::{Bound, ClusterEventKind, ClusterView, FaultKind, Incident, VerdictKind};
 use crate::raft::{EventKind, NodeId};
 use crate::tui::theme::Slot;
 use crate::util::text::safe;
@@ -91,7 +91,10 @@ impl Lanes<'_> {
     fn segment(&self, incident: &Incident) -> Segment {
         let full = self.glyphs.levels[7];
         let (word, symbol, slot) = match incident.kind {
-            _ if incident.is_restart => ("restart", full, Slot::Down),
+            // The member was down for only a part of this time.
+            _ if incident.bound == Bound::AtMost => ("restart", "?", Slot::Down),
+            _ if incident.is_restart => ("down, restart", full, Slot::Down),
+            FaultKind::Found(Kind::Restarts) => ("warning", "~", Slot::Warn),
             FaultKind::Found(Kind::Down) => ("down", full, Slot::Down),
             FaultKind::Found(Kind::Halted) => ("halted", full, Slot::Halted),
             FaultKind::Found(Kind::Paused) => ("frozen", full, Slot::Paused),
