@@ -413,7 +413,8 @@ impl Shared {
         let reason = match error {
             HandshakeError::OtherCluster(theirs) if self.lineage().succeeds(*theirs) => {
                 format!(
-                    "{node} at {remote} belongs to another cluster, which this one has replaced: stop it, unless this one is a trial"
+                    "{node} at {remote} belongs to another cluster, which this one has replaced from a backup or by a recovery: \
+                     stop it, unless this one is a trial"
                 )
             }
             HandshakeError::OtherCluster(theirs) => {
