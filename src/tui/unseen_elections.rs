@@ -16,6 +16,8 @@ type Leadership = (NodeId, Option<Term>);
 #[derive(Default)]
 pub(super) struct UnseenElections {
     current: Option<Leadership>,
+    /// The leadership from before the console lost all members.
+    before_loss: Option<Leadership>,
     /// The last election that an event announced, and its time.
     announced: Option<(Leadership, ClusterTime)>,
     /// The leader and the serial number of the last line that was added.
@@ -28,14 +30,19 @@ impl UnseenElections {
             return;
         }
         if view.running_count() == 0 {
-            *self = Self::default();
+            // A recording that begins anew names its leader again. After a lost connection, only another one is news.
+            let was_lost = view.nodes.iter().any(|node| node.failure().is_some());
+            let before_loss = if was_lost { self.current.or(self.before_loss) } else { None };
+            *self = Self { before_loss, ..Self::default() };
         }
         let Some(led @ (node, term)) = view.known_leader() else { return };
         if self.current.is_some_and(|(old, old_term)| term.zip(old_term).map_or(old == node, |(new, old)| new <= old)) {
             return;
         }
         self.current = Some(led);
-        if self.announced.is_some_and(|(won, at)| won == led && at.abs_diff(view.now) <= EVENT_DISTANCE) {
+        let is_unchanged = term.is_some() && self.before_loss.take() == Some(led);
+        if is_unchanged || self.announced.is_some_and(|(won, at)| won == led && at.abs_diff(view.now) <= EVENT_DISTANCE)
+        {
             return;
         }
         let term = term.map_or_else(String::new, |term| format!(" in term {term}"));

@@ -43,7 +43,7 @@ struct Open {
     sign: Sign,
     /// The earliest time for its first line. Until that is written, the incident may come to nothing.
     not_before: ClusterTime,
-    is_told: bool,
+    is_logged: bool,
     last_seen: ClusterTime,
     /// Whether it could not be seen for some time since then.
     was_hidden: bool,
@@ -57,7 +57,7 @@ struct Open {
 #[derive(Debug, Default)]
 struct Member {
     /// Its last sign of life, to this console or to a peer.
-    heard_at: ClusterTime,
+    last_contact_at: ClusterTime,
     /// When it last did not run or answer, or had an injected fault.
     absent_at: Option<ClusterTime>,
     /// When it last had another fault of its own.
@@ -116,7 +116,7 @@ impl IncidentTracker {
         let member = self.members.entry(node.id).or_default();
         let by_peers = evidence.last_heard(node.id).map(|ago| now.saturating_sub(ago));
         let by_report = if node.role.is_some() { Some(evidence.reported_at(node)) } else { None };
-        member.heard_at = member.heard_at.max(by_peers.max(by_report).unwrap_or_default());
+        member.last_contact_at = member.last_contact_at.max(by_peers.max(by_report).unwrap_or_default());
         if evidence.view.faults.iter().any(|fault| fault.nodes.contains(&node.id)) {
             member.absent_at = Some(now);
         }
@@ -124,10 +124,10 @@ impl IncidentTracker {
             member.unseen_at = Some(now);
         }
 
-        let mut sign = evidence.absence(node, member.heard_at).or_else(|| evidence.lost_contact(node))?;
+        let mut sign = evidence.absence(node, member.last_contact_at).or_else(|| evidence.lost_contact(node))?;
         // The peers of a polled member have vouched for it until now, but do not say when they last heard it.
         let unseen = self.open.get(&Key { kind: Kind::OnlyHere, ..sign.key.clone() });
-        if sign.kind == Kind::Unreachable && evidence.view.is_polled() && unseen.is_some_and(|open| open.is_told) {
+        if sign.kind == Kind::Unreachable && evidence.view.is_polled() && unseen.is_some_and(|open| open.is_logged) {
             sign.began = now;
             sign.bound = Bound::AtLeast;
         }
@@ -145,7 +145,7 @@ impl IncidentTracker {
         // A run state that is certain replaces another one, with a line of its own.
         let known = self.open.remove(&sign.key).filter(|open| !is_certain || open.sign.kind == sign.kind);
         let mut open = match known {
-            Some(open) if open.is_told => open,
+            Some(open) if open.is_logged => open,
             Some(open) => Open { sign: Sign { began: open.sign.began, bound: open.sign.bound, ..sign }, ..open },
             None => {
                 let is_dated_back = sign.began < now && !sign.kind.is_about_writes();
@@ -162,7 +162,7 @@ impl IncidentTracker {
                 Open {
                     sign,
                     not_before,
-                    is_told: false,
+                    is_logged: false,
                     last_seen: now,
                     was_hidden: false,
                     absent_since: None,
@@ -174,19 +174,19 @@ impl IncidentTracker {
         open.last_seen = now.saturating_sub(evidence.to_cluster(evidence.newest_report_age.unwrap_or_default()));
         open.was_hidden = false;
 
-        if !open.is_told {
+        if !open.is_logged {
             if open.sign.may_be_symptom {
                 self.hold_back_symptom(evidence, &mut open);
             }
             if open.sign.wait.is_some_and(|wait| now >= open.sign.began + wait) && now >= open.not_before {
-                open.is_told = true;
+                open.is_logged = true;
                 self.emit(open.sign.began, open.sign.event.clone());
             }
         }
 
         let row = open.sign.kind.row();
         if open.sign.key.kind == Kind::Silent
-            || (open.is_told && row.role == Role::Fault && row.course == Course::Clear)
+            || (open.is_logged && row.role == Role::Fault && row.course == Course::Clear)
         {
             for member in open.sign.key.subject.members() {
                 let member = self.members.entry(member).or_default();
@@ -203,7 +203,7 @@ impl IncidentTracker {
     fn hold_back_symptom(&self, evidence: &Evidence<'_>, open: &mut Open) {
         let Key { subject, kind } = &open.sign.key;
         let row = kind.row();
-        // A disk is judged by its latest syncs. The other figures count over minutes.
+        // A disk is measured by its latest syncs. The other figures count over minutes.
         let has_memory = row.course == Course::Measured && row.resource != Some(Resource::Disk);
         let settle = evidence.settle_time();
         let members = subject.members();
@@ -234,13 +234,13 @@ impl IncidentTracker {
         let key = &open.sign.key;
         let node = key.subject.members().first().and_then(|id| evidence.view.node(*id));
         let is_absence = key.kind == Kind::Unreachable && node.is_some_and(|node| !node.indirect().is_out_of_reach);
-        if !open.is_told {
+        if !open.is_logged {
             // A polled member has come back before its peers could tell whether they had lost it too.
-            let has_lasted = open.sign.wait.is_some() && open.last_seen >= open.sign.began + evidence.patience();
+            let has_lasted = open.sign.wait.is_some() && open.last_seen >= open.sign.began + evidence.silence_limit();
             if !(is_absence && has_lasted && evidence.view.is_polled() && evidence.is_in_sight(node?)) {
                 return None;
             }
-            open.is_told = true;
+            open.is_logged = true;
             self.emit(open.sign.began, open.sign.event.clone());
         }
         if open.absent_since.is_none() && !evidence.shows_end_of(key) {
@@ -263,7 +263,7 @@ impl IncidentTracker {
         if let Some(node) = node.filter(|_| is_new_process) {
             self.members.entry(node.id).or_default().process = None;
             self.end_with_restart(evidence, node.id, &open.sign, absent_since);
-        } else if open.was_hidden && absent_since.since(open.last_seen) > evidence.patience() / 2 {
+        } else if open.was_hidden && absent_since.since(open.last_seen) > evidence.silence_limit() / 2 {
             // It has ended at some time at which that could not be seen.
             open.sign.bound = Bound::AtLeast;
             self.end(evidence, &open, open.last_seen);
@@ -346,7 +346,7 @@ impl IncidentTracker {
         // The links of a new process need time, as after any absence.
         member.absent_at = Some(now);
         let key = Key { subject: Subject::Member(node.id), kind: Kind::Unreachable };
-        let open = self.open.remove(&key).filter(|open| open.is_told);
+        let open = self.open.remove(&key).filter(|open| open.is_logged);
         let back_at = open.as_ref().and_then(|open| open.absent_since).unwrap_or(now);
         let sign = open.map_or_else(|| Sign::of_unseen_restart(key, reported_at), |open| open.sign);
         // The nodes of a demo share one clock, which does not begin again.

@@ -70,7 +70,7 @@ impl Evidence<'_> {
     }
 
     /// Returns how long a report may be missing without that being news.
-    pub(super) fn patience(&self) -> ClusterDuration {
+    pub(super) fn silence_limit(&self) -> ClusterDuration {
         self.to_cluster(self.stale_after).max(self.max_election_timeout)
     }
 
@@ -119,8 +119,8 @@ impl Evidence<'_> {
         }
     }
 
-    /// Returns the sign of a member that does not report. `heard_at` is its last sign of life.
-    pub(super) fn absence(&self, node: &NodeView, heard_at: ClusterTime) -> Option<Sign> {
+    /// Returns the sign of a member that does not report. `last_contact_at` is its last sign of life.
+    pub(super) fn absence(&self, node: &NodeView, last_contact_at: ClusterTime) -> Option<Sign> {
         if node.run_state.incident().is_some_and(|kind| kind != Kind::Unreachable) {
             return Sign::of_run_state(node, node.run_state.clone(), self.view.now);
         }
@@ -146,7 +146,7 @@ impl Evidence<'_> {
             });
         }
 
-        // Silence is the member's only if others are heard meanwhile. A refusal comes from its host.
+        // Silence is the member's only if others report meanwhile. A refusal comes from its host.
         let has_leader = self.leader().is_some_and(|leader| self.is_in_sight(leader));
         let is_missed = self.is_known() && (has_leader || self.presence(node) != Presence::Up);
         if node.failure() == Some(ConnectFailure::Route)
@@ -159,11 +159,11 @@ impl Evidence<'_> {
             Some(ConnectFailure::Reported(_)) => None,
             _ if self.awaits_peers(node) => Some(self.to_cluster(PEER_REPORT_TIMEOUT)),
             _ if node.role.is_none() => Some(ClusterDuration::ZERO),
-            None | Some(ConnectFailure::Timeout) if !has_leader => Some(self.patience().max(PROBED_WITHIN)),
-            _ => Some(self.patience()),
+            None | Some(ConnectFailure::Timeout) if !has_leader => Some(self.silence_limit().max(PROBED_WITHIN)),
+            _ => Some(self.silence_limit()),
         };
         let run_state = RunState::Unreachable { since: self.view.real_now, reason };
-        Some(Sign { wait, ..Sign::of_run_state(node, run_state, heard_at)? })
+        Some(Sign { wait, ..Sign::of_run_state(node, run_state, last_contact_at)? })
     }
 
     /// Returns the sign of a member that reports, but is out of touch with a working leader.
@@ -199,7 +199,7 @@ impl Evidence<'_> {
         let problem = self.replication_problem(leader, node.id, None);
         let mut text = format!("{} runs, but has lost contact with the leader", node.id);
         let mut kind = Kind::Silent;
-        let mut wait = Some(self.patience());
+        let mut wait = Some(self.silence_limit());
         match problem {
             Some(problem) if matches!(problem.kind(), Kind::LinkDown | Kind::Isolated) => {
                 kind = problem.kind();
@@ -272,7 +272,7 @@ impl Evidence<'_> {
                 let sign = Sign::new(Subject::Cluster, sign.kind, text, now.saturating_sub(lasted.unwrap_or_default()));
                 Sign {
                     wait: Some(if sign.kind == Kind::WritesUnknown {
-                        2 * self.patience()
+                        2 * self.silence_limit()
                     } else {
                         ClusterDuration::ZERO
                     }),

@@ -294,6 +294,11 @@ fn compare_outputs(seed: u64, lines: &[Line], live: &ClusterView, recording: Rec
     tally.check("all outputs agree", records == replayed, || format!("seed {seed}: {records:#?} and {replayed:#?}"));
 
     let listed: Vec<_> = replay.events().lines.iter().filter_map(|line| line.milestone.as_ref()).collect();
+    let mut leaders = listed.iter().filter(|line| line.contains("election not seen")).collect::<Vec<_>>();
+    let count = leaders.len();
+    leaders.dedup();
+    tally.check("all outputs agree", leaders.len() == count, || format!("seed {seed}: {listed:#?}"));
+
     let ends: Vec<_> = lines.iter().filter(|line| line.is_end && line.node.is_some()).collect();
     for line in &ends {
         let is_its_record = |record: &&Incident| {
