@@ -46,19 +46,20 @@ fn members_with(active: &[Fault], kind: Kind) -> impl Iterator<Item = usize> {
 
 /// Runs the schedule. `apply` gets each fault as it begins or ends, and the faults that are active then.
 fn compare_with_schedule(watch: &mut Command, names: &[String], mut apply: impl FnMut(&Fault, bool, &[Fault])) {
-    let mut watch = ChildGuard(watch.args(["-o", "jsonl"]).stdout(Stdio::piped()).spawn().unwrap());
-    let output = BufReader::new(watch.0.stdout.take().unwrap());
+    let mut watch = ChildGuard(watch.args(["-o", "jsonl"]).stdout(Stdio::piped()).spawn().expect("watch should start"));
+    let output = BufReader::new(watch.0.stdout.take().expect("its output should be piped"));
     let (sender, printed) = channel::<Value>();
     std::thread::spawn(move || {
-        output.lines().try_for_each(|it| sender.send(serde_json::from_str(&it.unwrap()).unwrap()))
+        let mut lines = output.lines().map_while(Result::ok);
+        lines.try_for_each(|line| sender.send(serde_json::from_str(&line).expect("each line should be JSON")))
     });
-    let first = printed.recv_timeout(TIMEOUT).unwrap();
+    let first = printed.recv_timeout(TIMEOUT).expect("watch should print a first line");
     let origin = Instant::now();
-    let offset = -first["cluster"]["at_us"].as_f64().unwrap() / 1e6;
+    let offset = -first["cluster"]["at_us"].as_f64().expect("it should have a time") / 1e6;
     sleep(CALM);
     printed.try_iter().for_each(drop);
 
-    let seed = std::env::var("INCIDENT_SEED").map_or(1, |seed| seed.parse().unwrap());
+    let seed = std::env::var("INCIDENT_SEED").map_or(1, |seed| seed.parse().expect("INCIDENT_SEED should be a number"));
     let mut rng = Rng::new(seed);
     let mut tally = Tally::default();
     for number in 0..EPISODES {
