@@ -66,6 +66,10 @@ pub struct AppearanceArguments {
     #[arg(long, default_value_t = true)]
     pub clipboard: bool,
 
+    /// When attached, neither set the terminal's title nor ring its bell
+    #[arg(long)]
+    pub no_notify: bool,
+
     #[arg(skip)]
     pub keymap: Keymap,
 }
@@ -95,6 +99,7 @@ impl AppearanceArguments {
             motion: !self.no_motion,
             mouse: !self.no_mouse,
             clipboard: self.clipboard,
+            notifies: !self.no_notify,
             keymap: self.keymap.clone(),
             ..TuiOptions::default()
         }
@@ -186,6 +191,7 @@ impl FrontendArguments {
             notes: self.notes.clone(),
             record: self.record.clone(),
             write_report: Some(save_report as tui::WriteReport),
+            read_drill: |path| super::commands::drill::read(path).map_err(|error| super::errors::with_causes(&error)),
             ..options
         }
     }

@@ -30,7 +30,7 @@ const SPECIALIST_FLAGS: &[(&str, &str)] = &[
     ("sync-warning", "seen-warning seen-critical certificate-warning sync-warning disk-warning clock-warning"),
     ("shrink", "events shrink mutants only-faults clients operations trace-messages"),
     ("listen", "id-map pace link-delay seed trace trace-messages"),
-    ("layout", "color columns no-motion no-mouse clipboard fault-ttl mask-values"),
+    ("layout", "color columns no-motion no-mouse no-notify clipboard fault-ttl mask-values"),
 ];
 
 /// Groups the flags in `--help` under headings. Each entry is `(marker, heading, flags)`. `marker`
@@ -57,7 +57,11 @@ const TOPICS: &[(&str, &str, &str)] = &[
         "etcd, NATS, Vault, Nomad and Consul",
         "tls-cert tls-key tls-server-name tls-skip-verify election-timeout no-discover",
     ),
-    ("layout", "Dashboard", "theme color ascii layout columns no-motion no-mouse clipboard tour present notes"),
+    (
+        "layout",
+        "Dashboard",
+        "theme color ascii layout columns no-motion no-mouse no-notify clipboard tour present notes",
+    ),
     ("log-file", "Output", "plain output record metrics log-file log-level trace trace-messages"),
 ];
 

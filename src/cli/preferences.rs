@@ -18,7 +18,7 @@ use crate::tui::{self, TuiOptions};
 use crate::util::text::{nearest, sanitize_str};
 
 /// The flags that can be set in `config.toml`, each with an example value.
-const FLAGS: [(&str, &str); 10] = [
+const FLAGS: [(&str, &str); 11] = [
     ("layout", "\"table\""),
     ("columns", "[\"term\", \"commit\", \"lag\"]"),
     ("theme", "\"nord\""),
@@ -26,6 +26,7 @@ const FLAGS: [(&str, &str); 10] = [
     ("ascii", "true"),
     ("no-motion", "true"),
     ("no-mouse", "true"),
+    ("no-notify", "true"),
     ("clipboard", "true"),
     ("nodes", "3"),
     ("pace", "\"1/10\""),

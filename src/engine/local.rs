@@ -325,6 +325,10 @@ impl ProcessStatus for LocalCluster {
         self.supervisor.is_alive(node)
     }
 
+    fn process_id(&self, node: NodeId) -> Option<u32> {
+        self.supervisor.process_id(node)
+    }
+
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
         let process = self.processes.get(&view.id)?;
         // A member counts as starting until it responds. An etcd member responds only once it has

@@ -30,6 +30,10 @@ impl Supervisor {
         self.children.contains_key(&node)
     }
 
+    pub(super) fn process_id(&self, node: NodeId) -> Option<u32> {
+        self.children.get(&node).map(Child::id)
+    }
+
     pub(super) fn process_ids(&self) -> Vec<u32> {
         self.children.values().map(Child::id).collect()
     }

@@ -11,7 +11,8 @@ use super::incidents::Records;
 use super::outages::OutageTracker;
 use super::paper_rules;
 use super::verdict::{Verdict, as_running, is_electing, verdict};
-use crate::model::journal::JournalPart;
+use crate::model::JournalEnd;
+use crate::model::journal::{JournalPart, is_notable};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Hosting, Interruption, JournalHistory,
     Latency, PastLeader, PeakLag, TimelineSample, VerdictKind,
@@ -31,6 +32,9 @@ const SAMPLES_MAX: usize = 3_600;
 
 /// Beyond this number, the oldest incidents that have ended are dropped.
 const INCIDENTS_MAX: usize = 512;
+
+/// How many of the newest events are kept of each journal.
+const LATEST_MAX: usize = 64;
 
 /// The maximum number of journal events kept. The oldest are dropped first.
 const EVENTS_MAX: usize = 2_000;
@@ -183,6 +187,13 @@ impl HistoryTracker {
         let local = |us: u64| UnixTime::from_micros(us.saturating_add(received.as_micros()).saturating_sub(of_node));
         let events = entries.iter().map(|entry| (&entry.kind, local(entry.unix_us)));
         before.unplanned_restarts.insert(node, crate::model::journal::unplanned_restarts(node, events));
+        let mut events = Vec::new();
+        for entry in entries.iter().filter(|entry| is_notable(&entry.kind)) {
+            let event = ClusterEvent { number: 0, at: ClusterTime::from_micros(entry.at_us), kind: entry.kind.clone() };
+            events.push((local(entry.unix_us), event));
+        }
+        events.drain(..events.len().saturating_sub(LATEST_MAX));
+        before.latest.insert(node, Arc::new(JournalEnd { fetched_at: received, events }));
         if before.known.contains(&node) {
             return;
         }

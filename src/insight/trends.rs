@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use super::reasons::links::link;
-use crate::model::{ClusterView, Figure, Figures, NodeView, Unit};
+use crate::model::{ClusterView, Figure, NodeView, Unit};
 use crate::raft::{Index, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime, Span};
 
@@ -165,7 +165,11 @@ fn measure(view: &ClusterView, node: &NodeView, metric: Metric) -> Option<f64> {
         Metric::LeaderContact => figure(Figure::LeaderContact),
         Metric::Database => vitals.database.map(|database| database.bytes as f64).or_else(|| figure(Figure::Storage)),
         Metric::RequestTime => figure(Figure::RequestTime),
-        Metric::WriteTime => figures(node).get(&Figure::WriteTime).copied(),
+        Metric::WriteTime => {
+            let metrics = &node.native.as_ref()?.metrics;
+            let has_writes = node.is_leader() && metrics.applied_per_second > 0.0;
+            if has_writes { metrics.apply_latency.p99.map(plotted) } else { None }
+        }
         Metric::CommitTime => figure(Figure::CommitTime),
         Metric::ReadTime => figure(Figure::ReadTime),
         Metric::ResponseTime if vitals.polling.is_some() => figure(Figure::ResponseTime),
@@ -192,21 +196,6 @@ fn is_current(node: &NodeView) -> bool {
 pub(crate) fn quota(node: &NodeView) -> Option<f64> {
     let bytes = node.vitals.database.and_then(|database| database.quota_bytes);
     bytes.map(|bytes| bytes as f64).or_else(|| node.vitals.figures.get(&Figure::StorageLimit).copied())
-}
-
-/// Returns the figures of a member's last report, for any engine.
-pub(crate) fn figures(node: &NodeView) -> Figures {
-    let Some(report) = &node.native else { return node.vitals.figures.clone() };
-    let metrics = &report.metrics;
-    let writes = node.is_leader().then_some(f64::from(metrics.applied_per_second));
-    let all = [
-        (Figure::Writes, writes),
-        (Figure::WriteTime, metrics.apply_latency.p99.filter(|_| writes > Some(0.0)).map(plotted)),
-        (Figure::MessagesIn, Some(metrics.in_per_second.into())),
-        (Figure::MessagesOut, Some(metrics.out_per_second.into())),
-        (Figure::DiskFree, node.environment.disk.map(|disk| disk.free_bytes as f64)),
-    ];
-    all.into_iter().filter_map(|(figure, value)| Some((figure, value?))).collect()
 }
 
 /// Charts show times in microseconds.

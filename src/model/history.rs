@@ -91,6 +91,16 @@ pub struct JournalHistory {
     pub unplanned_restarts: BTreeMap<NodeId, Vec<UnixTime>>,
     /// The number of journal events that were lost or unreadable.
     pub missing: u64,
+    /// What each node's journal ended with when it was last fetched.
+    pub latest: BTreeMap<NodeId, Arc<JournalEnd>>,
+}
+
+/// The newest events of one node's journal. Times are by the local clock.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JournalEnd {
+    pub fetched_at: UnixTime,
+    /// Oldest first.
+    pub events: Vec<(UnixTime, ClusterEvent)>,
 }
 
 /// A journal event from before the session.

@@ -96,6 +96,18 @@ pub(crate) const fn is_milestone(kind: &ClusterEventKind) -> bool {
     }
 }
 
+/// Whether an entry of a journal is news by itself. Snapshots and votes can be so many that they hide the rest.
+pub(crate) const fn is_notable(kind: &ClusterEventKind) -> bool {
+    let ClusterEventKind::Node { event, .. } = kind else { return true };
+    !matches!(
+        event.kind,
+        EventKind::SnapshotTaken { .. }
+            | EventKind::BecameCandidate
+            | EventKind::Voted { .. }
+            | EventKind::VoteRefused { .. }
+    )
+}
+
 /// Whether a Raft protocol event belongs in the journal.
 pub(crate) const fn is_raft_milestone(kind: &EventKind) -> bool {
     matches!(

@@ -72,8 +72,8 @@ pub use forecast::{
     InconclusiveReason, ObservedOutcome, PastForecast,
 };
 pub use history::{
-    ClusterHistory, EarlierEvent, Interruption, JournalHistory, LoggedOutage, LoneCandidate, PastLeader, PeakLag,
-    Return, TimelineSample, VerdictKind,
+    ClusterHistory, EarlierEvent, Interruption, JournalEnd, JournalHistory, LoggedOutage, LoneCandidate, PastLeader,
+    PeakLag, Return, TimelineSample, VerdictKind,
 };
 pub use incident::{Bound, FaultKind, Incident};
 pub use limits::{Bounds, Limits};

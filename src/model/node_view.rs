@@ -287,6 +287,9 @@ pub struct ConnectionInfo {
     /// Whether the process waits for a restart. Recordings do not have it, because nothing can be restarted there.
     #[serde(skip)]
     pub is_waiting: bool,
+    /// The ID of a process that the console has started. Recordings omit it.
+    #[serde(skip)]
+    pub process_id: Option<u32>,
     /// The node's Raft address, or empty if unknown. Recordings omit it.
     #[serde(skip)]
     pub peer_address: String,

@@ -83,6 +83,7 @@ impl From<OldNode> for NodeView {
     fn from(old: OldNode) -> Self {
         let connection = old.reach.map(|OldReach { address, age_us, round_trip_us, version, chaos }| ConnectionInfo {
             is_waiting: false,
+            process_id: None,
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address,

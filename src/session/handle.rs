@@ -47,6 +47,9 @@ pub enum NoReply {
     NotSent,
 }
 
+/// The nodes whose journals the hub is asked to fetch again.
+pub(super) type WantedJournals = Arc<std::sync::Mutex<std::collections::BTreeSet<NodeId>>>;
+
 /// A connection to a cluster. Clones are cheap and can be used concurrently. The session ends when
 /// all its clones and [`Channels`] have been dropped.
 #[derive(Clone)]
@@ -57,6 +60,7 @@ pub struct Session {
     /// A fast path for writes and reads. Without it, they go through the hub's task.
     clients: Option<Clients>,
     pub backups: Backups,
+    wanted_journals: WantedJournals,
     /// The latest known state of the cluster.
     pub view: watch::Receiver<Arc<ClusterView>>,
     pub capabilities: Capabilities,
@@ -85,14 +89,20 @@ impl Session {
             arm_lock: Arc::default(),
             clients: None,
             backups: Backups::default(),
+            wanted_journals: WantedJournals::default(),
             view,
             capabilities,
             commands,
         }
     }
 
-    pub(super) fn with_clients(self, clients: Clients, backups: Backups) -> Self {
-        Self { clients: Some(clients), backups, ..self }
+    pub(super) fn with_hub(self, clients: Clients, backups: Backups, wanted_journals: WantedJournals) -> Self {
+        Self { clients: Some(clients), backups, wanted_journals, ..self }
+    }
+
+    /// Has a node's journal fetched again. A later view shows it.
+    pub(crate) fn fetch_journal(&self, node: NodeId) {
+        crate::util::sync::lock(&self.wanted_journals).insert(node);
     }
 
     /// Creates a session that has no cluster, so that every request fails.

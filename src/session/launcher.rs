@@ -101,6 +101,11 @@ pub(crate) trait ProcessStatus {
     /// Returns whether the node has yet to exit. A node that is shutting down is still alive.
     fn is_alive(&self, node: NodeId) -> bool;
 
+    /// Returns the ID of the node's process, if it has one of its own.
+    fn process_id(&self, _node: NodeId) -> Option<u32> {
+        None
+    }
+
     /// Returns a run state that overrides the one in the node's last report, or `None` to keep the
     /// reported state.
     fn run_state(&self, view: &NodeView) -> Option<RunState>;

@@ -27,8 +27,12 @@ use crate::transport::net::BoxFuture;
 use crate::util::time::ClusterTime;
 
 /// The error message for an attempt to change a read-only cluster.
-pub(crate) const READ_ONLY: &str =
-    "this cluster is read-only: changes need --access operator, and faults need a drill with hooks";
+pub(crate) const READ_ONLY: &str = "this cluster is read-only: changes need --access operator";
+
+/// The error message for what an engine cannot do at any access level.
+pub(crate) const NOT_ON_THIS_ENGINE: &str = "the console cannot do that on this engine";
+
+const NO_FAULTS: Supported = Supported::No("faults on this cluster need a drill with hooks (docs/guide/drills.md)");
 
 /// The error message for a membership change that a session cannot make on another engine.
 pub(crate) const USE_CTL_MEMBER: &str = "change the members with the servers' own tools, or with `raft-tui member` if \
@@ -306,10 +310,10 @@ impl dyn NodeHandle {
             capabilities.arm = NO;
         }
         if !supported.faults {
-            capabilities.crash = NO;
+            capabilities.crash = NO_FAULTS;
             capabilities.restart = Supported::No("start a remote process on its own machine");
-            capabilities.links = NO;
-            capabilities.disks = NO;
+            capabilities.links = NO_FAULTS;
+            capabilities.disks = NO_FAULTS;
         }
         capabilities
     }

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::Instant;
 
+use super::attention::{self, Attention};
 use super::branches::Branches;
 use super::current_theme::CurrentTheme;
 use super::drill_task::DrillTask;
@@ -16,15 +17,17 @@ use super::elements::{Detail, Tone};
 use super::event::UiEvent;
 use super::flights::Flights;
 use super::input::{self, TerminalReply};
+use super::panels::dialog::{Dialog, Refusal};
 use super::panels::presentation::Presentation;
 use super::panels::{drills, groups, page, tour};
 use super::replay::{self, Replay};
 use super::seek::Seek;
 use super::state::{DisplayState, InputMode, State};
 use super::terminal::Screen;
-use super::{ExitReason, TuiError, TuiOptions, capture, changes, glyphs, layout, update, view};
+use super::{ExitReason, TuiError, TuiOptions, capture, changes, drill_files, glyphs, layout, update, view};
+use crate::drill::catalog;
 use crate::model::grammar::Grammar;
-use crate::model::{Answer, Observation, RefusalCode, Request};
+use crate::model::{Answer, Hosting, Observation, RefusalCode, Request};
 use crate::recording::growing::{GrowingFile, SAVE_INTERVAL};
 use crate::recording::{DEFAULT_LIMIT_BYTES, FILE_LIMIT_BYTES, Record, RecordedLayout, Recording, SessionRecorder};
 use crate::session::{Channels, Session};
@@ -250,6 +253,26 @@ impl App {
         }
     }
 
+    /// Reads the user's drill files again, and opens the list or the plan of `name`.
+    fn open_drills(&mut self, mut name: String) {
+        let mut own = drill_files::find(self.options.read_drill);
+        if !name.is_empty() && catalog::text(&name).is_none() {
+            match drill_files::read(self.options.read_drill, &name) {
+                Ok(listed) => {
+                    name.clone_from(&listed.name);
+                    own.drills.retain(|other| *other != listed);
+                    own.drills.insert(0, listed);
+                }
+                Err(reason) => {
+                    self.state.mode = InputMode::Dialog(Dialog::Refusal(Refusal { reason, command: None }));
+                    return;
+                }
+            }
+        }
+        self.state.panels.own_drills = own;
+        drills::open_plan(&mut self.state, &name);
+    }
+
     /// Copies a page or a line to the clipboard.
     fn copy(&mut self, what: &ClipboardContent) -> Result<(), ExitReason> {
         if !self.options.clipboard {
@@ -318,6 +341,7 @@ impl App {
         let mut second = 0;
         let mut record_file = GrowingFile::default();
         let mut saved = 0;
+        let mut attention = Attention::default();
         loop {
             if let Some(groups) = &mut self.options.groups
                 && (self.state.session.groups().is_none() || groups.has_changed().unwrap_or(false))
@@ -359,6 +383,9 @@ impl App {
             }
             if now.as_secs() != std::mem::replace(&mut second, now.as_secs()) {
                 self.reload_theme();
+                if self.notify(&mut attention).is_err() {
+                    return ExitReason::TerminalClosed;
+                }
             }
             if second >= saved + SAVE_INTERVAL.as_secs() {
                 saved = second;
@@ -375,6 +402,17 @@ impl App {
                 frame_due = began + frame_interval(is_remote, self.shown().display.is_animated(), began.elapsed());
             }
         }
+    }
+
+    /// Shows the state of an attached cluster outside the dashboard, even while the user looks at its past.
+    fn notify(&mut self, attention: &mut Attention) -> io::Result<()> {
+        if !self.options.notifies
+            || self.state.view.session.hosting != Hosting::Attached
+            || self.state.session.is_closed()
+        {
+            return Ok(());
+        }
+        self.screen.notify(attention::title(&self.state), attention.rings(&self.state))
     }
 
     fn is_dirty(&self) -> bool {
@@ -429,7 +467,16 @@ impl App {
             _ => self.record(&event),
         }
         let had_emoji = self.shown().is_typing_emoji();
+        let shows_member = |state: &State| matches!(state.mode, InputMode::Detail { of: Detail::Node, .. });
+        let showed_member = shows_member(&self.state);
+        let showed_drills = matches!(self.state.mode, InputMode::Drills(_));
         let mut effects = self.dispatch(event);
+        if matches!(self.state.mode, InputMode::Drills(_)) && !showed_drills && self.state.drill.is_none() {
+            self.open_drills(String::new());
+        }
+        if shows_member(&self.state) && !showed_member && self.state.view.session.hosting != Hosting::InProcess {
+            self.session.fetch_journal(self.state.panels.nodes.selected());
+        }
         if had_emoji && !self.shown().is_typing_emoji() {
             self.invalidate()?;
         }
@@ -526,6 +573,7 @@ impl App {
                 Ok(()) => return Ok(self.dispatch(UiEvent::ThemeChanged { name: self.theme.active.name.clone() })),
                 Err(error) => update::toast(self.shown_mut(), Tone::Warn, safe(&error.to_string())),
             },
+            Effect::OpenDrills(name) => self.open_drills(name),
             Effect::StartDrill(request) => self.drills.start(request),
             Effect::AbortDrill => self.drills.abort(),
             Effect::AnswerDrill => self.drills.answer(),

@@ -2,32 +2,42 @@
 //!
 //! A copied command may name files that hold secrets, but never includes their contents.
 
-use std::collections::BTreeMap;
-
+use crate::drill::DrillSettings;
+use crate::drill::hooks::Hooks;
 use crate::model::{ClusterView, Hosting, Operation, SessionMode, impact};
 use crate::util::text::shell_word;
 
 /// The command-line settings of an attached cluster.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Attachment {
     /// The arguments that connect another command to the same cluster.
     pub arguments: Vec<String>,
-    /// The same for the shell, as a context if there is one, which also brings its hooks.
-    pub connection_flags: String,
     /// Marks the cluster as production in the header, and makes the default theme red.
     pub is_production: bool,
     /// Whether server certificates are accepted without verification.
     pub is_unverified: bool,
     /// The context of `kubectl` through which the cluster is reached, if any.
     pub kube_context: Option<String>,
-    /// The shell command that restarts each member, from the context's crash hook.
-    pub restart_commands: BTreeMap<String, String>,
+    /// The command that prints the logs of its pods.
+    pub kube_logs: Option<String>,
+    pub(crate) drills: DrillContext,
     /// The value of `--fault-ttl`.
     pub fault_ttl: Option<std::time::Duration>,
     /// The contexts that `:ctx` can switch to.
     pub contexts: Vec<String>,
     /// A message to show when the dashboard opens, such as why `:ctx` failed to switch clusters.
     pub notice: Option<String>,
+}
+
+/// What the cluster's context adds to a drill.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct DrillContext {
+    /// The settings that `drill run` would have, without the hooks.
+    pub settings: DrillSettings,
+    /// The dashboard only shows these.
+    pub hooks: Hooks,
+    /// What is wrong with the context's probes. That stops drills, but not the dashboard.
+    pub error: Option<String>,
 }
 
 impl Attachment {
@@ -48,12 +58,12 @@ impl Attachment {
         }
     }
 
-    /// Returns the shell command that runs a built-in drill on this cluster. If the console started
+    /// Returns the shell command that runs a drill on this cluster. If the console started
     /// its cluster, the command starts one like it.
     pub(crate) fn drill_command(&self, view: &ClusterView, name: &str) -> String {
         let nodes = view.nodes.len();
         let flags = match view.session.hosting {
-            Hosting::Attached => self.connection_flags.clone(),
+            Hosting::Attached => self.drills.settings.connection_flags.clone(),
             _ if view.is_polled() => format!("-n {nodes} --engine {}", view.engine.name.to_lowercase()),
             Hosting::Processes => format!("-n {nodes} --processes"),
             Hosting::InProcess => format!("-n {nodes}"),

@@ -13,10 +13,10 @@ use tokio::sync::{Notify, broadcast, watch};
 use tokio::task::JoinSet;
 
 use super::attachment::Attachment;
-use super::panels::drills::{DrillRequest, DrillResult, DrillUpdate};
+use super::panels::drills::{DrillRequest, DrillResult, DrillUpdate, ListedDrill};
 use crate::drill::progress::DrillProgress;
 use crate::drill::report::text;
-use crate::drill::{DrillSettings, SuiteReport, catalog, file, run};
+use crate::drill::{DrillSettings, DrillVerdict, SuiteReport, run};
 use crate::model::SessionMode;
 use crate::session::Session;
 
@@ -49,42 +49,55 @@ impl DrillTask {
 
     /// Starts a drill, unless one is already running.
     pub(super) fn start(&mut self, request: DrillRequest) {
-        let drill = catalog::text(request.name).and_then(|text| file::parse(text).ok());
-        let Some(mut drill) = drill.filter(|_| self.running.is_none()) else { return };
-        drill.steps.iter_mut().for_each(|step| step.manual |= request.pauses);
+        if self.running.is_some() {
+            return;
+        }
+        let DrillRequest { listed: ListedDrill { name, drill }, pauses, confirmed } = request;
+        let mut drill = Arc::unwrap_or_clone(drill);
+        drill.steps.iter_mut().for_each(|step| step.manual |= pauses);
         let (progress_sender, progress) = watch::channel(DrillProgress::default());
         let abort = Arc::new(Notify::new());
         let lines = broadcast::Sender::new(4);
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
         let view = self.session.latest();
-        let command = self.attachment.drill_command(&view, request.name);
+        let command = self.attachment.drill_command(&view, &name);
         let settings = DrillSettings {
             seed: now >> 20,
             run_id: now,
-            reason: format!("drill {}, run from the dashboard", request.name),
+            reason: format!("drill {}, run from the dashboard", drill.name),
             occasion: if let SessionMode::Armed { reason, .. } = &view.session.mode {
                 Some(reason.clone())
             } else {
                 None
             },
-            connection_flags: self.attachment.connection_flags.clone(),
-            confirmed: request.confirmed,
+            confirmed,
+            // The dashboard has asked for the name of a cluster in production.
+            is_production: false,
             request_timeout: REQUEST_TIMEOUT,
             input_lines: Some(lines.clone()),
             recorder: None,
             progress: Some(Arc::new(progress_sender)),
-            ..DrillSettings::default()
+            ..self.attachment.drills.settings.clone()
         };
         let session = self.session.clone();
         let write = self.write;
         let aborted = Arc::clone(&abort);
         let interrupt = Box::pin(async move { aborted.notified().await });
         let mut task = JoinSet::new();
+        let leftover = self.attachment.drills.hooks.check_no_leftover();
         task.spawn(async move {
+            if let Err(reason) = leftover {
+                let lines = vec![format!("{} {}: {reason}", DrillVerdict::Refused, drill.name)];
+                return DrillResult {
+                    verdict: DrillVerdict::Refused,
+                    lines,
+                    report_dir: Err("there is none".to_owned()),
+                };
+            }
             let report = run(session, &drill, &settings, &mut |_| (), interrupt).await;
             let verdict = report.verdict;
             let lines = text::brief(&report);
-            let suite = SuiteReport { command, ..SuiteReport::new(request.name.to_owned(), vec![report]) };
+            let suite = SuiteReport { command, ..SuiteReport::new(name, vec![report]) };
             let dir = write.map_or_else(|| Err("this console does not save reports".to_owned()), |write| write(&suite));
             DrillResult { verdict, lines, report_dir: dir.map(|dir| dir.display().to_string()) }
         });
@@ -115,7 +128,7 @@ impl DrillTask {
             Some(ended) = running.task.join_next() => {
                 self.running = None;
                 let failed = |error: tokio::task::JoinError| DrillResult {
-                    verdict: crate::drill::DrillVerdict::Inconclusive,
+                    verdict: DrillVerdict::Inconclusive,
                     lines: vec![format!("the drill failed: {error}")],
                     report_dir: Err("there is no report".to_owned()),
                 };

@@ -45,6 +45,8 @@ pub enum Effect {
     /// Save a screenshot as an image and as text.
     SaveScreen,
     Redraw,
+    /// Open the plan of the drill with this name or path, or the list of drills if that is empty.
+    OpenDrills(String),
     /// Run a drill on the cluster.
     StartDrill(DrillRequest),
     /// Stop the running drill.

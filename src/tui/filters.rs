@@ -1,7 +1,7 @@
 //! The column names of the node table, and the word matching that all filters use.
 
 /// The names of the columns that can be chosen for the table of nodes.
-pub(crate) const COLUMNS: [&str; 27] = [
+pub(crate) const COLUMNS: [&str; 28] = [
     "term",
     "vote",
     "follows",
@@ -29,6 +29,7 @@ pub(crate) const COLUMNS: [&str; 27] = [
     "rtt",
     "database",
     "reads",
+    "pid",
 ];
 
 /// The names that columns had in earlier releases, each with the current one.

@@ -163,7 +163,11 @@ impl Keymap {
     /// Returns the first key of an action, for use in messages.
     pub(crate) fn key_of(&self, action: BrowseAction) -> &str {
         let keys = self.rows().find(|(row, _)| row.action == Action::Browse(action)).map(|(_, keys)| keys);
-        keys.and_then(|keys| keys.first()).map_or("(no key)", |key| if key == "space" { "Space" } else { key })
+        keys.and_then(|keys| keys.first()).map_or("(no key)", |key| match &**key {
+            "space" => "Space",
+            "enter" => "Enter",
+            key => key,
+        })
     }
 
     /// Looks up a key among the bindings of `context` and the global bindings.

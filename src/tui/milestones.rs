@@ -99,7 +99,7 @@ fn is_notable(kind: &EventKind) -> bool {
 }
 
 /// Removes a trailing citation of the Raft paper or thesis.
-fn without_reference(message: &str) -> &str {
+pub(crate) fn without_reference(message: &str) -> &str {
     let is_reference = |(_, end): &(&str, &str)| end.starts_with('§') || end.starts_with("thesis");
     message.rsplit_once(" (").filter(is_reference).map_or(message, |(start, _)| start)
 }

@@ -12,12 +12,14 @@ pub mod action;
 pub mod animation;
 mod app;
 pub mod attachment;
+mod attention;
 mod availability;
 pub mod branches;
 pub mod capture;
 pub mod changes;
 pub mod command;
 pub mod current_theme;
+mod drill_files;
 mod drill_task;
 pub mod effect;
 pub mod elements;
@@ -78,6 +80,8 @@ pub(crate) struct TuiOptions {
     pub mouse: bool,
     /// Whether the copy keys may use the terminal's clipboard.
     pub clipboard: bool,
+    /// Whether an attached console sets the terminal's title and rings its bell.
+    pub notifies: bool,
     /// Whether to start with the guided tour.
     pub tour: bool,
     /// The key bindings.
@@ -96,6 +100,7 @@ pub(crate) struct TuiOptions {
     pub groups: Option<tokio::sync::watch::Receiver<crate::session::groups::SurveyResult>>,
     /// The function that saves drill reports.
     pub write_report: Option<WriteReport>,
+    pub read_drill: drill_files::ReadDrill,
 }
 
 impl Default for TuiOptions {
@@ -107,6 +112,7 @@ impl Default for TuiOptions {
             motion: true,
             mouse: true,
             clipboard: true,
+            notifies: true,
             tour: false,
             diagram: None,
             columns: Vec::new(),
@@ -118,6 +124,7 @@ impl Default for TuiOptions {
             attachment: Attachment::default(),
             groups: None,
             write_report: None,
+            read_drill: |_| Err("this console does not read drill files".to_owned()),
         }
     }
 }

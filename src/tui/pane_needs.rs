@@ -4,20 +4,24 @@
 //! reads. So they change at most once in [`HOLD_TIME`], and only grow while something is wrong.
 
 use super::layout::BOXED;
-use super::panels::{charts, groups, problem};
+use super::panels::{groups, problem};
 use super::state::State;
+use crate::insight::logs::find_anomalies;
+use crate::model::ClusterView;
 use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The shortest time between two changes of the layout.
 const HOLD_TIME: ClusterDuration = ClusterDuration::from_secs(5);
+
+/// Logs up to this length can be followed entry by entry.
+const SHORT_LOG: u64 = 32;
 
 /// What the panes have to say.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Needs {
     pub problem_lines: u16,
     pub group_lines: u16,
-    /// Whether the charts show more than their one line would.
-    pub has_tall_charts: bool,
+    pub has_log: bool,
 }
 
 /// The needs that the layout currently follows.
@@ -37,7 +41,7 @@ impl Needs {
         Self {
             problem_lines: problem::lines(state, columns, body_rows * 2 / 5).len() as u16,
             group_lines: groups::summary_lines(state),
-            has_tall_charts: charts::show_something(state),
+            has_log: logs_teach(&state.view),
         }
     }
 
@@ -45,9 +49,15 @@ impl Needs {
         Self {
             problem_lines: self.problem_lines.max(other.problem_lines),
             group_lines: self.group_lines.max(other.group_lines),
-            has_tall_charts: self.has_tall_charts || other.has_tall_charts,
+            has_log: self.has_log,
         }
     }
+}
+
+/// Whether the logs say more than the lag does. Long ones that agree are a wall of one term.
+fn logs_teach(view: &ClusterView) -> bool {
+    let longest = view.nodes.iter().filter_map(|node| Some(node.status()?.last.index.0)).max();
+    longest.is_some_and(|last| last <= SHORT_LOG) || find_anomalies(view).iter().any(|anomaly| anomaly.is_conflict)
 }
 
 /// Returns the needs to lay the screen out for. A replay can jump to any moment, so it holds nothing.

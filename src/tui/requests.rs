@@ -1,7 +1,7 @@
 //! Tracks the operations that this console has sent, and how to undo its faults.
 
 use super::panels::clients::ClientCalls;
-use super::panels::dialog::RefusedKey;
+use super::panels::dialog::AfterArming;
 use crate::model::{Answer, ClusterView, Operation, OperationId, Request, RunState, Target, impact};
 use crate::util::time::ClusterTime;
 
@@ -21,8 +21,8 @@ pub struct Requests {
     last_line: Option<String>,
     /// The dashboard quits when this operation succeeds.
     quit_after: Option<OperationId>,
-    /// The key that is repeated once the console is armed.
-    pub(crate) after_arming: Option<RefusedKey>,
+    /// What goes on once the console is armed.
+    pub(crate) after_arming: Option<AfterArming>,
 }
 
 impl Requests {

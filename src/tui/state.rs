@@ -27,11 +27,13 @@ use super::panels::tour::Tour;
 use super::requests::Requests;
 use super::seek;
 use crate::model::grammar::Grammar;
-use crate::model::{Capabilities, ClusterView, NodeView, STALE_AGE};
+use crate::model::{Capabilities, ClusterView, Hosting, NodeView, STALE_AGE};
 use crate::raft::NodeId;
 use crate::recording::RecordedLayout;
 use crate::session::groups::SurveyResult;
-use crate::util::time::RealTime;
+use crate::util::text::utc;
+use crate::util::time::{ClusterTime, RealTime, UnixTime};
+use crate::util::units::clock;
 
 /// The panel that receives keyboard input.
 #[derive(Clone, Debug)]
@@ -142,6 +144,24 @@ impl State {
     /// Returns the session's real time, extrapolated from the last view.
     pub(crate) fn real_now(&self) -> RealTime {
         self.view.real_now + self.since_view()
+    }
+
+    /// Formats a moment of the session. The time since attaching means nothing to an operator, so an
+    /// attached console shows the time of day.
+    pub(crate) fn time_of(&self, at: ClusterTime) -> String {
+        match self.view.unix_time_at(at) {
+            Some(unix_time) if self.view.session.hosting == Hosting::Attached => self.time_of_day(unix_time),
+            _ => clock(at),
+        }
+    }
+
+    /// Formats a time in UTC: its time of day if it is from today, and else its date.
+    pub(crate) fn time_of_day(&self, at: UnixTime) -> String {
+        let at = utc(at.since_start());
+        let (date, time) = at.split_once('T').unwrap_or_default();
+        let is_today = utc(self.view.unix_time.since_start()).starts_with(date);
+        let shown = if is_today { time.get(..8) } else { date.get(2..) };
+        shown.unwrap_or_default().to_owned()
     }
 
     /// Returns the real time since the last view arrived.

@@ -38,6 +38,13 @@ static IS_RAW: AtomicBool = AtomicBool::new(false);
 /// Whether mouse capture is enabled.
 static HAS_MOUSE: AtomicBool = AtomicBool::new(false);
 
+/// Whether the terminal's own title has been saved, and needs to be restored.
+static HAS_TITLE: AtomicBool = AtomicBool::new(false);
+
+/// Push the title onto the terminal's stack of titles, and pop it.
+const SAVE_TITLE: &str = "\x1b[22;2t";
+const RESTORE_TITLE: &str = "\x1b[23;2t";
+
 /// The markers for synchronized output. The terminal displays everything between them at once.
 const FRAME_BEGINS: &str = "\x1b[?2026h";
 const FRAME_ENDS: &str = "\x1b[?2026l";
@@ -54,6 +61,7 @@ pub struct Screen {
     shown: Option<Buffer>,
     /// Whether the terminal supports synchronized output.
     is_synchronized: bool,
+    title: String,
 }
 
 impl Screen {
@@ -78,7 +86,7 @@ impl Screen {
             STARTUP_QUERIES.chars().map(|c| if has_unicode || c.is_ascii() { c } else { ' ' }).collect();
         out.write_all(queries.as_bytes()).and_then(|()| out.flush()).inspect_err(|_| restore())?;
         let keys = InputReader::open(InputParser::expecting_replies()).inspect_err(|_| restore())?;
-        Ok(Self { terminal, keys: Some(keys), shown: None, is_synchronized: false })
+        Ok(Self { terminal, keys: Some(keys), shown: None, is_synchronized: false, title: String::new() })
     }
 
     /// Enables synchronized output.
@@ -102,6 +110,23 @@ impl Screen {
     pub(crate) fn copy(&mut self, text: &str) -> io::Result<()> {
         let mut out = io::stdout();
         write!(out, "\x1b]52;c;{}\x1b\\", base64(text.as_bytes()))?;
+        out.flush()
+    }
+
+    /// Sets the terminal's title, and rings its bell if asked to. `title` must be sanitized.
+    pub(crate) fn notify(&mut self, title: String, rings: bool) -> io::Result<()> {
+        let mut out = io::stdout();
+        if !HAS_TITLE.swap(true, Ordering::SeqCst) {
+            out.write_all(SAVE_TITLE.as_bytes())?;
+            self.title.clear();
+        }
+        if title != self.title {
+            write!(out, "\x1b]2;{title}\x1b\\")?;
+            self.title = title;
+        }
+        if rings {
+            out.write_all(b"\x07")?;
+        }
         out.flush()
     }
 
@@ -321,6 +346,10 @@ pub fn restore() {
         let mut out = io::stdout();
         if HAS_MOUSE.swap(false, Ordering::SeqCst) {
             let _ = out.write_all(MOUSE_OFF.as_bytes());
+        }
+        if HAS_TITLE.swap(false, Ordering::SeqCst) {
+            // A terminal without a stack of titles is left with none, instead of with a state that has passed.
+            let _ = write!(out, "\x1b]2;\x1b\\{RESTORE_TITLE}");
         }
         let _ = execute!(out, ResetColor, DisableBracketedPaste, LeaveAlternateScreen, Show);
         let _ = out.flush();

@@ -2,7 +2,6 @@
 //!
 //! All settings are read and validated before the first connection is made.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
@@ -12,7 +11,6 @@ use crate::cli::connect::addresses::explain_failure;
 use crate::cli::connect::contexts::{ContextsFile, TargetError};
 use crate::cli::connect::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoice};
 use crate::cli::frontend::FrontendArguments;
-use crate::drill::hooks::Hooks;
 use crate::engine::{AttachSpec, attach};
 use crate::model::values;
 use crate::session::{FaultDuration, Guard, Session};
@@ -78,9 +76,17 @@ impl AttachArguments {
     }
 }
 
-fn restart_commands(target: &ClusterTarget) -> BTreeMap<String, String> {
-    let cluster = &target.cluster;
-    Hooks { commands: cluster.hooks.clone(), members: cluster.members.clone(), ..Hooks::default() }.restart_commands()
+/// Returns what the dashboard knows about one cluster.
+fn attachment_to(target: &ClusterTarget, spec: &AttachSpec) -> Attachment {
+    Attachment {
+        arguments: target.arguments(),
+        drills: super::drill::dashboard_settings(target),
+        is_production: target.cluster.production,
+        is_unverified: spec.is_unverified,
+        kube_context: spec.route.kube_context().map(str::to_owned),
+        kube_logs: spec.route.kube().map(crate::engine::dial::Kube::logs_command),
+        ..Attachment::default()
+    }
 }
 
 /// Attaches to the cluster and runs the dashboard until the user quits.
@@ -96,17 +102,7 @@ pub(crate) fn run(arguments: &AttachArguments) -> anyhow::Result<Exit> {
         .contexts
         .into_keys()
         .collect();
-    let attachment = Attachment {
-        arguments: target.arguments(),
-        connection_flags: target.connection_flags(),
-        restart_commands: restart_commands(&target),
-        is_production: target.cluster.production,
-        is_unverified: spec.is_unverified,
-        kube_context: spec.route.kube_context().map(str::to_owned),
-        fault_ttl: arguments.fault_ttl,
-        contexts,
-        notice: None,
-    };
+    let attachment = Attachment { fault_ttl: arguments.fault_ttl, contexts, ..attachment_to(&target, &spec) };
     let show = FrontendArguments { attachment, ..arguments.show.clone() };
     let start =
         async { attach(spec.clone()).await.map_err(|error| explain_failure(error.into(), &target.cluster.endpoints)) };
@@ -165,16 +161,8 @@ impl AttachArguments {
                 Ok((next_target, next_spec, attached)) => {
                     target = next_target;
                     spec = next_spec;
-                    attachment = Attachment {
-                        arguments: target.arguments(),
-                        connection_flags: target.connection_flags(),
-                        restart_commands: restart_commands(&target),
-                        is_production: target.cluster.production,
-                        is_unverified: spec.is_unverified,
-                        kube_context: spec.route.kube_context().map(str::to_owned),
-                        notice: None,
-                        ..attachment
-                    };
+                    let Attachment { fault_ttl, contexts, .. } = attachment;
+                    attachment = Attachment { fault_ttl, contexts, ..attachment_to(&target, &spec) };
                     attached
                 }
                 Err(error) => {

@@ -33,6 +33,7 @@ pub(super) fn troubled() -> ClusterView {
         node.connection = Some(ConnectionInfo {
             pod: None,
             is_waiting: false,
+            process_id: None,
             indirect: crate::model::IndirectEvidence::default(),
             peer_address: String::new(),
             address: format!("10.0.0.{}:7101", node.id.0),

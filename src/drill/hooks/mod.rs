@@ -161,6 +161,17 @@ impl Hooks {
         )
     }
 
+    /// Fails if the fault of an earlier drill's hook may still be active.
+    pub(crate) fn check_no_leftover(&self) -> Result<(), String> {
+        let Some(lease::HookLease { call, .. }) = lease::HookLease::from_journal(&self.journal)? else { return Ok(()) };
+        Err(format!(
+            "an earlier drill did not confirm that `{}` was undone. `{}` runs `{}`",
+            sanitize_str(&call.fault),
+            self.undo_command,
+            print(&call.undo)
+        ))
+    }
+
     /// Returns the shell command that undoes a crash of each member.
     pub(crate) fn restart_commands(&self) -> BTreeMap<String, String> {
         let mut commands = BTreeMap::new();

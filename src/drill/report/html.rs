@@ -184,26 +184,15 @@ fn drill(report: &DrillReport) -> Document {
 
 /// Renders the page for a suite.
 pub(crate) fn page(suite: &SuiteReport) -> String {
-    let name = escape_html(&suite.name);
-    let verdict = text::leading_verdict(suite);
-    let tally = text::tally(suite);
+    let headline = escape_html(&text::headline(suite));
     let mut page = format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
-         <title>{}: {name}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n",
-        verdict.map_or_else(|| tally.clone(), |verdict| verdict.to_string())
+         <title>Drills on {headline}</title>\n<style>\n{STYLE}</style>\n</head>\n<body>\n<main>\n\
+         <header class=\"head\">\n<h1>Drills on {headline}</h1>\n</header>\n"
     );
     if suite.drills.len() != 1 || !suite.not_run.is_empty() || !suite.left_out.is_empty() {
-        page.push_str("<header class=\"head\">\n");
-        if let Some(verdict) = verdict {
-            let _ = writeln!(page, "{}", Span::Verdict(verdict).to_html());
-        }
-        let place = text::place_and_date(suite).map_or_else(String::new, |place| escape_html(&place) + ". ");
-        let _ = writeln!(
-            page,
-            "<h1>{name}: {tally}</h1>\n<p>{place}Score {} of {}.</p>\n</header>\n<ul class=\"list\">",
-            suite.score, suite.score_max
-        );
+        page.push_str("<ul class=\"list\">\n");
         for (number, report) in (1..).zip(&suite.drills) {
             let badge = Span::Verdict(report.verdict).to_html();
             let name = escape_html(&report.name);
@@ -216,7 +205,7 @@ pub(crate) fn page(suite: &SuiteReport) -> String {
         }
         page.push_str("</ul>\n");
         for message in text::missing(suite) {
-            let _ = writeln!(page, "<p class=\"advice\">{}</p>", escape_html(&message));
+            let _ = writeln!(page, "<p class=\"advice\">{}</p>", prose(&message).to_html());
         }
     }
     for (number, report) in (1..).zip(&suite.drills) {

@@ -56,9 +56,9 @@ pub(crate) fn document(suite: &SuiteReport) -> String {
     for name in &suite.not_run {
         let _ = writeln!(
             xml,
-            "  <testcase classname=\"drill\" name=\"{}\" time=\"0.000\">\n    <error type=\"NOT RUN\" message=\"the suite was cut \
-             short\"/>\n  </testcase>",
-            case(name)
+            "  <testcase classname=\"drill\" name=\"{}\" time=\"0.000\">\n    <error type=\"NOT RUN\" message=\"{}\"/>\n  </testcase>",
+            case(name),
+            escape_markup(&text::why_not_run(suite))
         );
     }
     xml.push_str("</testsuite>\n");

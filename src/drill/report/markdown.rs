@@ -140,19 +140,7 @@ fn drill(page: &mut Document, report: &DrillReport) {
 /// Renders the report for a suite.
 pub(crate) fn page(suite: &SuiteReport) -> String {
     let mut page = Document::default();
-    page.heading(1, spans!["Drills: ", plain(&suite.name)]);
-    let score = format!(", score {} of {}, raft-tui {}", suite.score, suite.score_max, suite.program_version);
-    let mut result = Vec::new();
-    result.extend(text::leading_verdict(suite).map(Span::Verdict));
-    let is_several = suite.drills.len() + suite.not_run.len() + suite.left_out.len() > 1;
-    if is_several {
-        let separator = if result.is_empty() { "" } else { ": " };
-        result.extend(spans![separator, literal(text::tally(suite))]);
-    }
-    page.paragraph(spans![Span::Strong(result), literal(score)]);
-    if is_several && let Some(place) = text::place_and_date(suite) {
-        page.paragraph(spans!["Cluster: ", plain(&place)]);
-    }
+    page.heading(1, spans!["Drills: ", plain(&text::headline(suite))]);
     if suite.drills.len() > 1 {
         let row = |drill: &DrillReport| {
             spans![plain(&drill.name), Span::Verdict(drill.verdict), plain(&text::overview(drill))]
@@ -165,6 +153,6 @@ pub(crate) fn page(suite: &SuiteReport) -> String {
     for report in &suite.drills {
         drill(&mut page, report);
     }
-    page.paragraph(spans!["Run it again: ", code(&suite.command)]);
+    page.paragraph(spans!["raft-tui ", suite.program_version, ". Run it again: ", code(&suite.command)]);
     page.to_markdown()
 }

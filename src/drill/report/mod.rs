@@ -53,6 +53,9 @@ pub(crate) struct SuiteReport {
     pub drills: Vec<DrillReport>,
     /// The names of the drills that were skipped because the suite ended early.
     pub not_run: Vec<String>,
+    /// Whether the run was told to end, or still goes on. Otherwise the last drill's result has ended it.
+    #[serde(skip)]
+    pub is_cut_short: bool,
     /// The names of the drills for which the context has no hook.
     pub left_out: Vec<String>,
 }
@@ -478,6 +481,7 @@ impl SuiteReport {
             name,
             drills,
             not_run: Vec::new(),
+            is_cut_short: false,
             left_out: Vec::new(),
         }
     }

@@ -326,31 +326,38 @@ pub(crate) fn repeats(suite: &SuiteReport) -> String {
     all.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// Returns a line for the drills without a result and a line for the skipped drills, if any.
-pub(crate) fn missing(suite: &SuiteReport) -> Vec<String> {
-    let without: Vec<_> =
-        suite.drills.iter().filter(|drill| !drill.has_result()).map(|drill| drill.name.clone()).collect();
-    let list = |label: &str, names: &[String]| (!names.is_empty()).then(|| format!("{label}: {}", names.join(", ")));
-    let mut not_run = suite.not_run.clone();
-    not_run.dedup();
-    list("without a result", &without)
-        .into_iter()
-        .chain(list("not run", &not_run))
-        .chain(list("left out for lack of a hook", &suite.left_out))
-        .collect()
+/// Says why a suite has ended before its last drills.
+pub(super) fn why_not_run(suite: &SuiteReport) -> String {
+    match suite.drills.last() {
+        Some(last) if !suite.is_cut_short => {
+            let verdict = last.verdict.name();
+            format!("the drill before, `{}`, ended as {verdict}, so the cluster got no further fault", last.name)
+        }
+        _ => "the run was interrupted, or has not got that far".to_owned(),
+    }
 }
 
-/// Counts the drills of a suite by their result, as in `17 held, 3 not run`.
+/// Returns a line for each group of drills that did not begin, with the reason.
+pub(crate) fn missing(suite: &SuiteReport) -> Vec<String> {
+    let mut not_run = suite.not_run.clone();
+    not_run.dedup();
+    let groups =
+        [(&not_run, why_not_run(suite)), (&suite.left_out, "the context has no hook for their faults".to_owned())];
+    let groups = groups.into_iter().filter(|(names, _)| !names.is_empty());
+    groups.map(|(names, reason)| format!("not run: {} ({reason})", names.join(", "))).collect()
+}
+
+/// Counts the drills of a suite by their result, as in `17 held, 0 broke, 3 not run`.
 pub(super) fn tally(suite: &SuiteReport) -> String {
     let mut counts: BTreeMap<DrillVerdict, usize> = BTreeMap::new();
     for drill in &suite.drills {
         *counts.entry(drill.verdict).or_default() += 1;
     }
-    let not_run = counts.remove(&DrillVerdict::Refused).unwrap_or(0) + suite.not_run.len() + suite.left_out.len();
-    let mut parts: Vec<_> = counts.iter().map(|(verdict, count)| format!("{count} {}", verdict.name())).collect();
-    if not_run > 0 {
-        parts.push(format!("{not_run} not run"));
-    }
+    let mut take = |verdict| counts.remove(&verdict).unwrap_or(0);
+    let not_run = take(DrillVerdict::Refused) + suite.not_run.len() + suite.left_out.len();
+    let mut parts = vec![format!("{} held", take(DrillVerdict::Held)), format!("{} broke", take(DrillVerdict::Broke))];
+    parts.extend(counts.iter().map(|(verdict, count)| format!("{count} {}", verdict.name())));
+    parts.push(format!("{not_run} not run"));
     parts.join(", ")
 }
 
@@ -361,20 +368,17 @@ pub(super) fn leading_verdict(suite: &SuiteReport) -> Option<DrillVerdict> {
     if suite.verdict == DrillVerdict::Refused && has_held { None } else { Some(suite.verdict) }
 }
 
-/// Says on which cluster a suite ran, and on which day unless it was simulated.
-pub(super) fn place_and_date(suite: &SuiteReport) -> Option<String> {
-    let first = suite.drills.iter().find(|drill| drill.nodes > 0)?;
-    match first.at.as_ref().and_then(|at| at.split_once('T')) {
-        Some((date, _)) => Some(format!("{}, {date}", cluster(first))),
-        None => Some(cluster(first)),
-    }
+/// Says on which cluster a suite ran, on which day, and how its drills ended.
+pub(super) fn headline(suite: &SuiteReport) -> String {
+    let Some(first) = suite.drills.iter().find(|drill| drill.nodes > 0) else { return tally(suite) };
+    let date = first.at.as_ref().and_then(|at| at.split_once('T')).map(|(date, _)| format!(", {date}"));
+    format!("{}{}: {}", first.cluster, date.unwrap_or_default(), tally(suite))
 }
 
 /// Renders the summary line of a suite.
-pub(crate) fn score(suite: &SuiteReport) -> String {
+pub(crate) fn summary(suite: &SuiteReport) -> String {
     let verdict = leading_verdict(suite).map_or_else(String::new, |verdict| format!("{verdict} "));
-    let mut facts = vec![format!("{}, score {} of {}", tally(suite), suite.score, suite.score_max)];
-    facts.extend(place_and_date(suite));
+    let mut facts = vec![format!("{verdict}{} on {}", suite.name, headline(suite))];
     facts.extend(missing(suite));
-    format!("{verdict}{}: {}", suite.name, facts.join("; "))
+    facts.join("; ")
 }

@@ -14,10 +14,10 @@ use super::{Runner, describe_response};
 use crate::drill::hooks::{self, lease::HookLease};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::report::{MetricRange, StepForecast, StepReport};
-use crate::drill::spec::condition::Metric;
+use crate::drill::spec::condition::{DrillCondition, Metric};
 use crate::drill::spec::fault::StepFault;
 use crate::drill::spec::{Start, Step, names};
-use crate::drill::verify::evaluate::highest_term;
+use crate::drill::verify::evaluate::{Sample, highest_term};
 use crate::drill::verify::proof::{FaultClaim, Measurements, take_readings};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus, ConditionWatch};
 use crate::model::grammar::Grammar;
@@ -32,6 +32,9 @@ const START_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// How long traffic is measured before a fault is injected.
 const TRAFFIC_SAMPLE: Duration = Duration::from_millis(300);
+
+/// The clients' figures from before a fault cover at most this time.
+const STATE_BEFORE: Duration = Duration::from_secs(2);
 
 /// The time allowed for in-flight messages to arrive after a fault is injected.
 const IN_FLIGHT_GRACE: Duration = Duration::from_millis(100);
@@ -162,12 +165,18 @@ impl Runner<'_> {
         let (queue_before, _) = self.stats.take_queue_samples();
         run.measured.baseline_duration = self.now().saturating_sub(long_before_at);
         run.measured.before = take_readings(&view);
+        let before_at = self.now();
+        let clients_before = self.clients.ledger().metrics(before_at.saturating_sub(STATE_BEFORE), before_at);
         self.inject(step, &roles, &view, run).await?;
         self.watch_alert();
         self.watch_guess(run.at);
         self.progress.set_faults(run.faults.clone(), run.at + step.ttl);
         self.stats.track_metrics(&step.metrics, self.drill.clients > 0);
-        self.watches = step.expect.iter().map(|condition| ConditionWatch::expectation(*condition, run.at)).collect();
+        let clients = if self.drill.clients > 0 { Some(&clients_before) } else { None };
+        let before = Sample { at: before_at, view: &view, clients, step: &self.context };
+        let watch =
+            |condition: &DrillCondition| ConditionWatch::expectation(*condition, run.at).with_state_before(&before);
+        self.watches = step.expect.iter().map(watch).collect();
         self.is_view_outdated = true;
         self.watch(self.now() + IN_FLIGHT_GRACE, &mut [], false).await?;
         let early = self.fresh_view().await?;

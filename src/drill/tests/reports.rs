@@ -17,7 +17,7 @@ fn reports_match_golden_files() {
     ];
     let suite = SuiteReport { program_version: "0.0.0", ..SuiteReport::new("all".into(), all.map(report).to_vec()) };
     assert_eq!((suite.verdict, suite.score, suite.score_max), (DrillVerdict::Violated, 3, 12), "two had no result");
-    let lines: Vec<_> = suite.drills.iter().map(text::drill).chain([text::score(&suite)]).collect();
+    let lines: Vec<_> = suite.drills.iter().map(text::drill).chain([text::summary(&suite)]).collect();
     let only = |verdict| {
         let suite = SuiteReport::new("one".into(), vec![report(verdict)]);
         SuiteReport { program_version: "0.0.0", ..suite }
@@ -45,8 +45,11 @@ fn incomplete_suite_is_aborted_and_lists_skipped_drills() {
     assert_eq!(held().with_skipped(Vec::new()).verdict, DrillVerdict::Held);
     let suite = held().with_skipped(vec!["kill a follower".into(), "isolate the leader".into()]);
     assert_eq!(suite.verdict, DrillVerdict::Aborted);
-    for form in [text::score(&suite), markdown::page(&suite), html::page(&suite)] {
-        assert!(form.contains("not run: kill a follower, isolate the leader"), "{form}");
+    for form in [text::summary(&suite), markdown::page(&suite), html::page(&suite)] {
+        assert!(
+            form.contains("not run: kill a follower, isolate the leader") && form.contains("no further fault"),
+            "{form}"
+        );
     }
 }
 
@@ -61,10 +64,13 @@ fn suite_that_ran_all_it_could_leads_with_its_count_cluster_and_date() {
     assert_eq!(suite.verdict, DrillVerdict::Refused);
     let html = html::page(&suite).replace(html::STYLE, "");
     let markdown = markdown::page(&suite);
-    let score = text::score(&suite);
+    let score = text::summary(&suite);
     for head in [&score, markdown.split('|').next().unwrap(), html.split("</header>").next().unwrap()] {
-        assert!(["2 held, 1 not run", "staging", "2027-01-04"].iter().all(|part| head.contains(part)), "{head}");
-        assert!(!head.contains("REFUSED"), "{head}");
+        assert!(
+            ["2 held, 0 broke, 1 not run", "staging", "2027-01-04"].iter().all(|part| head.contains(part)),
+            "{head}"
+        );
+        assert!(!head.contains("REFUSED") && !head.to_lowercase().contains("score"), "{head}");
     }
 }
 

@@ -84,6 +84,8 @@ pub(crate) struct ConditionWatch {
     has_gap: bool,
     /// Whether a `within` condition must also stay true after its deadline.
     must_last: bool,
+    /// The metric's value before the fault, if the condition did not hold then either.
+    unmet_before: Option<String>,
 }
 
 impl ConditionWatch {
@@ -98,6 +100,7 @@ impl ConditionWatch {
             sampled_at: started,
             has_gap: false,
             must_last: false,
+            unmet_before: None,
         }
     }
 
@@ -108,6 +111,22 @@ impl ConditionWatch {
             && expects_success
             && matches!(condition.timing, TimeQualifier::Within(_));
         Self { must_last, ..Self::new(condition, started) }
+    }
+
+    /// Notes whether a limit was already missed before the fault, which then is not what broke it. Other
+    /// conditions describe the fault's effect, and are not meant to hold before it.
+    pub(crate) fn with_state_before(mut self, before: &Sample<'_>) -> Self {
+        let DrillCondition { metric, comparison, operand, .. } = self.condition;
+        let is_limit = match comparison {
+            Comparison::Less | Comparison::AtMost => true,
+            Comparison::Greater | Comparison::AtLeast => metric.is_client_metric(),
+            Comparison::Equal => metric == Metric::Probe && operand == Operand::Word("ok"),
+            Comparison::NotEqual => false,
+        };
+        if is_limit && let Some((false, value)) = before.evaluate(&self.condition) {
+            self.unmet_before = Some(value.display(metric.unit()));
+        }
+        self
     }
 
     /// Returns whether the condition is about what the members report.
@@ -233,12 +252,15 @@ impl ConditionWatch {
             None => (at_end, None),
         };
         let value = self.last.as_ref().map_or("unknown", |(value, _)| value);
-        let observed = match (status, after) {
+        let mut observed = match (status, after) {
             (ConditionStatus::Unknown, _) => "unknown".to_owned(),
             (_, Some(after)) if after < Duration::from_millis(1) => format!("{value} immediately"),
             (_, Some(after)) => format!("{value} after {}", duration(after)),
             (_, None) => value.to_owned(),
         };
+        if let (ConditionStatus::Failed, Some(before)) = (status, &self.unmet_before) {
+            observed = format!("{observed}; with {before}, it did not hold before the fault either");
+        }
         let mut condition = self.condition;
         if condition.timing == TimeQualifier::Within(Duration::MAX) {
             condition.timing = TimeQualifier::AtEnd;

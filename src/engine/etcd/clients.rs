@@ -20,7 +20,7 @@ use crate::model::exchange::RequestError;
 use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition};
-use crate::session::member::{READ_ONLY, ReplyFuture, USE_CTL_MEMBER, reply_with, unsupported};
+use crate::session::member::{NOT_ON_THIS_ENGINE, ReplyFuture, USE_CTL_MEMBER, reply_with, unsupported};
 
 /// The request timeout. Without it, a partitioned etcd leader would hold a request for seven
 /// seconds, even though a new leader is elected sooner.
@@ -149,7 +149,7 @@ impl EngineApi for Api {
             ControlRequest::InSession(_) => unsupported("etcd has no client sessions"),
             ControlRequest::Translate(_) => unsupported(COMMANDS),
             ControlRequest::ChangeMembers { .. } => unsupported(USE_CTL_MEMBER),
-            _ => unsupported(READ_ONLY),
+            _ => unsupported(NOT_ON_THIS_ENGINE),
         }
     }
 }

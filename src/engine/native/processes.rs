@@ -584,6 +584,10 @@ impl ProcessStatus for ProcessCluster {
         self.supervisor.is_alive(node)
     }
 
+    fn process_id(&self, node: NodeId) -> Option<u32> {
+        self.supervisor.process_id(node)
+    }
+
     fn run_state(&self, view: &NodeView) -> Option<RunState> {
         let process = self.processes.get(&view.id)?;
         if process.restart_pending {

@@ -25,7 +25,7 @@ use crate::model::exchange::{ControlReply, RequestError};
 use crate::model::request::ControlRequest;
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition, NodeId};
-use crate::session::member::{READ_ONLY, ReplyFuture, reply_with, unsupported};
+use crate::session::member::{NOT_ON_THIS_ENGINE, ReplyFuture, reply_with, unsupported};
 use crate::transport::address;
 use crate::util::codec::from_base64;
 use crate::util::sync::lock;
@@ -253,7 +253,7 @@ impl EngineApi for Api {
             ControlRequest::ChangeMembers { .. } => {
                 unsupported("NATS places replicas itself; use the `nats` command to change them")
             }
-            _ => unsupported(READ_ONLY),
+            _ => unsupported(NOT_ON_THIS_ENGINE),
         }
     }
 }

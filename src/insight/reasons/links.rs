@@ -116,6 +116,27 @@ pub(crate) fn connected_groups(view: &ClusterView) -> Vec<Vec<NodeId>> {
     groups
 }
 
+/// Returns the members that run and answer, but that a cut keeps from the majority or from their
+/// leader. An injected cut and a measured one count alike.
+pub(crate) fn cut_off(view: &ClusterView) -> Vec<NodeId> {
+    let evidence = Evidence::of(view);
+    let answers = |id: &NodeId| view.node(*id).is_some_and(|node| evidence.is_reporting(node));
+    let mut sides = connected_groups(view);
+    sides.retain(|side| side.iter().any(answers));
+    let is_divided = sides.len() > 1;
+    let leader = view.leader().map(|leader| leader.id).filter(answers);
+    let mut members = Vec::new();
+    for side in sides {
+        if is_divided && !view.members.is_majority(|voter| side.contains(&voter)) {
+            members.extend(side);
+        } else if let Some(leader) = leader.filter(|leader| side.contains(leader)) {
+            members.extend(side.into_iter().filter(|member| !evidence.are_connected(leader, *member)));
+        }
+    }
+    members.retain(answers);
+    members
+}
+
 impl Evidence<'_> {
     /// Returns a node's measurements of its link to `peer`, and the current time on that node's
     /// clock.

@@ -69,6 +69,8 @@ pub(crate) fn evaluate(
     session_began: UnixTime,
     now: UnixTime,
 ) -> Evaluation {
+    past.forget_ended_processes(table);
+
     // In a cluster that the console has started, it is the user who repeats faults.
     let counts_events = view.session.hosting == Hosting::Attached;
     let mut outcomes = Vec::new();

@@ -9,7 +9,7 @@ use super::measure::is_away;
 use super::series::{Events, GROWTH_WINDOW, Series, WINDOW};
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::signal::{Reading, Signal, SignalTable};
-use crate::model::{ClusterView, ConnectFailure, NodeView, RunState};
+use crate::model::{Cause, ClusterView, ConnectFailure, NodeView, RunState};
 use crate::util::time::{UnixTime, millis};
 
 /// The start time that a server reports for one process varies by less than this.
@@ -68,6 +68,9 @@ pub(super) struct MemberPast {
     #[serde(skip)]
     pub counted: ([f64; 3], UnixTime),
     was_down: bool,
+    /// Whether a restart was noticed since the readings about the process were last dropped.
+    #[serde(skip)]
+    is_new_process: bool,
     /// When the member was last seen not to be running.
     #[serde(rename = "absent_ms", with = "millis")]
     pub absent_at: UnixTime,
@@ -108,6 +111,7 @@ impl MemberPast {
         self.started = Some(now);
         self.odometer = None;
         self.was_down = false;
+        self.is_new_process = true;
     }
 
     pub(super) fn has_restarted_within(&self, now: UnixTime, window: Duration) -> bool {
@@ -228,6 +232,22 @@ impl SignalHistory {
             || before.term.zip(now.term).is_some_and(|(before, now)| now < before)
             || (!self.cluster.is_empty() && !view.name.is_empty() && self.cluster != view.name)
             || (view.knows_voters() && !self.members.is_empty() && !has_known_member)
+    }
+
+    /// Drops the readings that describe a process that has ended. Its disk and its network are still the same.
+    pub(super) fn forget_ended_processes(&mut self, table: &SignalTable) {
+        for member in self.members.values_mut() {
+            if !std::mem::take(&mut member.is_new_process) && !member.was_down {
+                continue;
+            }
+            for signal in table.signals().filter(|it| matches!(it.fault.cause, Cause::SlowProcess | Cause::Memory)) {
+                let key = key(signal);
+                if let Some(own) = member.series.get_mut(&key).and_then(|by_peer| by_peer.get_mut("")) {
+                    own.forget_samples();
+                }
+                member.episodes.retain(|name, _| !name.starts_with(&key));
+            }
+        }
     }
 
     /// Drops what is too old to matter.

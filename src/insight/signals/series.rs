@@ -175,6 +175,12 @@ impl Series {
         self.samples.drain(..self.samples.len().saturating_sub(most));
     }
 
+    /// Forgets what was observed. The last totals stay, so that they are not counted again.
+    pub(super) fn forget_samples(&mut self) {
+        self.samples.clear();
+        self.undated = None;
+    }
+
     pub(super) fn is_read_since(&self, since: UnixTime) -> bool {
         self.last.is_some_and(|last| last.at >= since)
     }

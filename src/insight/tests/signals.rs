@@ -231,6 +231,22 @@ fn fault_that_comes_back_is_also_reported_between_its_episodes() {
 }
 
 #[test]
+fn alarm_about_a_process_ends_with_it_and_one_about_its_disk_does_not() {
+    let mut cluster = Cluster::new();
+    cluster.count(1, STALLS, 0.0);
+    for _ in 0..2 {
+        cluster.delays(4, [200.0, 1.0, 1.0]);
+        cluster.wait(30);
+        cluster.delays(4, [1.0; 3]);
+    }
+    cluster.count(1, STALLS, 5.0);
+    assert_eq!(cluster.alarms(), [(1, Cause::DiskStalls), (1, Cause::SlowProcess)]);
+    cluster.restart(1);
+    cluster.delays(4, [1.0; 3]);
+    assert_eq!(cluster.alarms(), [(1, Cause::DiskStalls)]);
+}
+
+#[test]
 fn three_restarts_of_one_member_are_an_alarm_and_rolling_restarts_are_not() {
     let mut cluster = Cluster::new();
     for member in [1, 2, 3].repeat(4).into_iter().chain([2, 2]) {

@@ -13,7 +13,7 @@ use crate::model::request::ControlRequest;
 use crate::model::{RefusalCode, Refused};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
-use crate::session::member::{NodeHandle, READ_ONLY, ReplyResult};
+use crate::session::member::{NOT_ON_THIS_ENGINE, NodeHandle, ReplyResult};
 use crate::storage::StorageError;
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
 
@@ -135,7 +135,7 @@ async fn up_to_date(clients: &Clients, spec: &BackupSpec<'_>) -> Option<Backup> 
 /// Asks a node to start a backup, retrying until the timeout expires.
 async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<dyn NodeHandle>, BackupPart), Refused> {
     if !clients.can_back_up() {
-        return Err(Refused::new(RefusalCode::Unsupported, READ_ONLY));
+        return Err(Refused::new(RefusalCode::Unsupported, NOT_ON_THIS_ENGINE));
     }
     let clock = clients.clock();
     let deadline = clock.now() + spec.timeout;

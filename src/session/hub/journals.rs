@@ -1,4 +1,5 @@
-//! Reads each node's journal once, to learn about events that predate the session.
+//! Reads each node's journal: at first for the events that predate the session, and again after a
+//! restart or on request.
 //!
 //! A node without a journal causes no error. Its past is shown as unknown.
 
@@ -15,7 +16,9 @@ use crate::model::request::ControlRequest;
 use crate::model::{ClusterEvent, ClusterEventKind, Pace, RefusalCode};
 use crate::raft::NodeId;
 use crate::session::clock::SessionClock;
+use crate::session::handle::WantedJournals;
 use crate::session::member::ReplyResult;
+use crate::util::sync::lock;
 use crate::util::time::{ClusterTime, UnixTime};
 
 /// The length of the session's startup phase. Events that the session missed during this phase are
@@ -41,6 +44,7 @@ pub(super) struct Journals {
     early_events: Vec<Arc<ClusterEvent>>,
     /// The wall-clock time at which cluster time began.
     began_unix: UnixTime,
+    pub(super) wanted: WantedJournals,
 }
 
 impl Journals {
@@ -57,6 +61,9 @@ impl Hub {
             return;
         }
         let now = self.clock.now();
+        for node in std::mem::take(&mut *lock(&self.journals.wanted)) {
+            self.journals.requested.insert(node, Some(now));
+        }
         for node in self.nodes.ids() {
             let epoch = self.nodes.live(node).and_then(|node| node.snapshot.report()).map(|report| report.epoch);
             if !self.capabilities.owns_cluster

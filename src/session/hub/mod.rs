@@ -261,7 +261,7 @@ impl Hub {
         let backups = Backups::new(self.clients.clone(), &self.backup_token, self.config.mask_values == Some(true));
         let view = self.publisher.subscribe();
         let session = Session::new(Channels { requests: operations, observations }, view, capabilities, commands)
-            .with_clients(self.clients.clone(), backups);
+            .with_hub(self.clients.clone(), backups, Arc::clone(&self.journals.wanted));
         (session, Guard::new(tokio::spawn(self.run(receiver))))
     }
 

@@ -226,6 +226,9 @@ impl Hub {
             if let Some(run_state) = self.launcher.process_status().and_then(|status| status.run_state(view)) {
                 view.run_state = run_state;
             }
+            if let Some((connection, status)) = view.connection.as_mut().zip(self.launcher.process_status()) {
+                connection.process_id = status.process_id(view.id);
+            }
         }
         views
     }

@@ -13,7 +13,7 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, padded, span, truncate, wrap};
 use crate::util::text::safe;
 use crate::util::time::{ClusterDuration, ClusterTime};
-use crate::util::units::{checks, clock, duration};
+use crate::util::units::{checks, duration};
 
 /// The maximum number of client calls kept.
 const MAX_CALLS: usize = 200;
@@ -151,8 +151,8 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     }
     let scale = format!(
         "from {} to {}, newest first; ? may still be applied. The load is counted, not listed.",
-        clock(from),
-        clock(to)
+        state.time_of(from),
+        state.time_of(to)
     );
     lines.push(Vec::new());
     lines.extend(wrap(&scale, columns).into_iter().map(|part| vec![span(part, muted)]));

@@ -1,7 +1,7 @@
 //! The Why page, which explains stalled writes or a lagging node and offers a fix.
 
 use super::page::labeled;
-use super::{health, log};
+use super::{health, journal, log};
 use crate::insight::{self, paper_rules};
 use crate::model::{ClusterView, ElectionRules, Operation, Target, Topic, policy};
 use crate::tui::action::BrowseAction;
@@ -86,7 +86,8 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
             lines.extend(labeled(if at == 0 { "evidence" } else { "" }, &safe(line), Slot::Muted, theme, columns));
         }
         if finding.remedy.is_none() {
-            lines.extend(labeled("next", &safe(&finding.next_step.to_string()), Slot::Text, theme, columns));
+            let step = journal::name_the_key(state, &finding.next_step.to_string());
+            lines.extend(labeled("next", &safe(&step), Slot::Text, theme, columns));
         }
     }
     if let Some(lesson) = lesson_of_paper_rules(&view) {
@@ -106,7 +107,13 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         if cluster.findings.is_empty()
             && let Some(next) = selected.step(&view)
         {
-            lines.extend(labeled("next", &safe(&next.to_string()), Slot::Text, theme, columns));
+            lines.extend(labeled(
+                "next",
+                &safe(&journal::name_the_key(state, &next.to_string())),
+                Slot::Text,
+                theme,
+                columns,
+            ));
         }
     }
     for (at, line) in insight::unmeasured(&view, &[]).iter().enumerate() {

@@ -22,7 +22,7 @@ use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, policy,
 use crate::raft::NodeId;
 use crate::tui::action::{self, Action, DialogAction};
 use crate::tui::availability;
-use crate::tui::effect::Effect;
+use crate::tui::effect::{ClipboardContent, Effect};
 use crate::tui::elements::Tone;
 use crate::tui::event::{Key, KeyCode};
 use crate::tui::layout::{popup, split_rows};
@@ -59,6 +59,16 @@ pub enum Dialog {
     Preview(Box<Preview>),
     /// Asks the user to confirm a dangerous operation by typing a name.
     Confirm(Box<Confirm>),
+    /// Says why a drill cannot run. It takes all letters, so that an answer typed into it runs no keys.
+    Refusal(Refusal),
+}
+
+/// Why the dashboard cannot run a drill.
+#[derive(Clone, Debug)]
+pub struct Refusal {
+    pub reason: String,
+    /// The shell command that can run it.
+    pub command: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,17 +97,20 @@ pub struct ArmForm {
     pub time: Input,
     /// The validation error, if any.
     pub error: Option<String>,
-    /// The key that opened the form, unless it was the key for arming.
-    pub(crate) refused: Option<RefusedKey>,
+    /// What opened the form, unless it was the key for arming.
+    pub(crate) then: Option<AfterArming>,
 }
 
-/// A key that was pressed before the console was armed for it.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct RefusedKey {
-    pub(crate) action: Action,
-    pub(crate) key: Key,
-    /// The node that was selected.
-    pub(crate) node: NodeId,
+/// What the user asked for before the console was armed for it.
+#[derive(Clone, Debug)]
+pub(crate) enum AfterArming {
+    /// A key, and the node that was selected.
+    Key {
+        action: Action,
+        key: Key,
+        node: NodeId,
+    },
+    Drill(DrillRequest),
 }
 
 impl Default for ArmForm {
@@ -108,7 +121,7 @@ impl Default for ArmForm {
             reason: Input::default(),
             time: Input::new(String::from("15m")),
             error: None,
-            refused: None,
+            then: None,
         }
     }
 }
@@ -210,26 +223,38 @@ pub(crate) fn open_arm(state: &mut State) {
     }
 }
 
-/// Opens the arming form at the level that a refused key needs.
-pub(crate) fn open_arm_for(state: &mut State, access: Access, refused: RefusedKey) {
-    let form = ArmForm { access, field: Field::Reason, refused: Some(refused), ..ArmForm::default() };
+/// Opens the arming form at the level that a request needs. A console that is armed for less offers its reason again.
+pub(crate) fn open_arm_for(state: &mut State, access: Access, then: AfterArming) {
+    let reason = match &state.view.session.mode {
+        SessionMode::Armed { reason, .. } => Input::new(safe(reason)),
+        SessionMode::Owner | SessionMode::Observe => Input::default(),
+    };
+    let form = ArmForm { access, field: Field::Reason, reason, then: Some(then), ..ArmForm::default() };
     state.mode = InputMode::Dialog(Dialog::Arm(form));
     state.toast = None;
 }
 
-/// Repeats the key that opened the arming form, once the view shows that the console is armed for it.
+/// Goes on with what opened the arming form, once the view shows that the console is armed for it.
 pub(crate) fn continue_after_arming(state: &mut State) -> Vec<Effect> {
-    let Some(RefusedKey { action, key, node }) = state.requests.after_arming else { return Vec::new() };
-    if !action::binding(action).is_some_and(|row| availability::check(state, row).is_yes()) {
+    let is_armed = match &state.requests.after_arming {
+        None => false,
+        Some(AfterArming::Key { action, .. }) => {
+            action::binding(*action).is_some_and(|row| availability::check(state, row).is_yes())
+        }
+        Some(AfterArming::Drill(_)) => state.view.session.mode.allows(Access::Chaos),
+    };
+    if !is_armed {
         return Vec::new();
     }
-    state.requests.after_arming = None;
-    if state.view.node(node).is_none() {
-        return Vec::new();
-    }
-    state.panels.nodes.select(node);
     state.display.invalidate();
-    perform(state, action, key)
+    match state.requests.after_arming.take() {
+        Some(AfterArming::Key { action, key, node }) if state.view.node(node).is_some() => {
+            state.panels.nodes.select(node);
+            perform(state, action, key)
+        }
+        Some(AfterArming::Drill(request)) => drills::request(state, request),
+        Some(AfterArming::Key { .. }) | None => Vec::new(),
+    }
 }
 
 fn open_choice(state: &mut State, question: Question) {
@@ -264,7 +289,7 @@ pub(crate) fn refresh_forecast(state: &mut State) {
     let (operation, expected) = match dialog {
         Dialog::Preview(preview) => (&preview.operation, &mut preview.expected),
         Dialog::Confirm(confirm) => (&confirm.operation, &mut confirm.expected),
-        Dialog::Arm(_) | Dialog::Pick(_) => return,
+        Dialog::Arm(_) | Dialog::Pick(_) | Dialog::Refusal(_) => return,
     };
     let now = safe(&insight::describe_expected_effect(&state.view, operation));
     state.display.invalidate_if(now != *expected);
@@ -322,7 +347,7 @@ pub(crate) fn ignores_input(state: &State) -> bool {
         InputMode::Dialog(Dialog::Confirm(confirm)) => confirm.opened_at,
         // The `Arm` dialog need not ignore early keys. A stray key cannot submit it, because the
         // user must type a reason and press Enter.
-        InputMode::Dialog(Dialog::Arm(_))
+        InputMode::Dialog(Dialog::Arm(_) | Dialog::Refusal(_))
         | InputMode::Browse
         | InputMode::Prompt(_)
         | InputMode::Partition(_)
@@ -343,6 +368,10 @@ pub(crate) fn handle_action(state: &mut State, action: DialogAction, key: Key) -
             state.mode = InputMode::Browse;
             Vec::new()
         }
+        (Dialog::Refusal(Refusal { command: Some(command), .. }), DialogAction::Accept) => {
+            vec![Effect::Copy(ClipboardContent::Line(command.clone()))]
+        }
+        (Dialog::Refusal(_), _) => Vec::new(),
         (Dialog::Arm(_), DialogAction::Accept) => accept_arm(state),
         (Dialog::Pick(pick), DialogAction::Accept) => {
             let chosen = pick.question.choices().get(pick.chosen).copied().unwrap_or(Choice::Cancel);
@@ -430,7 +459,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
     match duration {
         Ok(duration) => {
             let access = arm.access;
-            let refused = arm.refused;
+            let then = arm.then.clone();
             if state.view.session.arm_error(access).is_some() {
                 // The access level became unavailable while the dialog was open. The dialog shows
                 // the reason.
@@ -439,7 +468,7 @@ fn accept_arm(state: &mut State) -> Vec<Effect> {
                 return Vec::new();
             }
             state.mode = InputMode::Browse;
-            state.requests.after_arming = refused;
+            state.requests.after_arming = then;
             send(state, Operation::Arm { access, duration, reason })
         }
         Err(error) => {
@@ -472,7 +501,7 @@ fn accept_confirm(state: &mut State) -> Vec<Effect> {
     }
     let operation = confirm.operation.clone();
     let confirmed = confirm.impact.clone();
-    let drill = confirm.drill;
+    let drill = confirm.drill.clone();
     run_confirmed(state, operation, &confirmed, drill)
 }
 
@@ -489,12 +518,12 @@ fn run_confirmed(
         return Vec::new();
     }
     let now = impact::estimate(&state.view, &operation);
-    let names_cluster = drill.is_some() && state.session.attachment().is_production;
+    let names_cluster = drill.is_some() && confirmed.confirmation == safe(&state.view.name);
     let same = |now: &Impact| {
         (now.loses_leader, now.loses_quorum) == (confirmed.loses_leader, confirmed.loses_quorum)
             && (names_cluster || now.confirmation == confirmed.confirmation)
     };
-    if !now.as_ref().is_some_and(same) {
+    if !now.as_ref().map_or(names_cluster && confirmed.is_mild(), same) {
         let now = match now {
             Some(now) if !now.is_mild() => safe(&insight::describe_expected_effect(&state.view, &operation)),
             Some(_) | None => String::from("leader and quorum are now safe"),
@@ -516,7 +545,7 @@ fn focused_input(dialog: &mut Dialog) -> Option<&mut Input> {
             Field::Reason => Some(&mut arm.reason),
             Field::Time => Some(&mut arm.time),
         },
-        Dialog::Pick(_) | Dialog::Preview(_) => None,
+        Dialog::Pick(_) | Dialog::Preview(_) | Dialog::Refusal(_) => None,
         Dialog::Confirm(confirm) => Some(&mut confirm.typed),
     }
 }
@@ -536,7 +565,7 @@ pub(crate) fn edit(state: &mut State, key: Key) {
             }
         }
         Dialog::Confirm(confirm) => confirm.error = None,
-        Dialog::Pick(_) | Dialog::Preview(_) => {}
+        Dialog::Pick(_) | Dialog::Preview(_) | Dialog::Refusal(_) => {}
     }
     if let (Some(input), Some(request)) = (focused_input(dialog), prompt::edit_request(key))
         && (input.value().len() < MAX_INPUT_LEN || !matches!(request, tui_input::InputRequest::InsertChar(_)))
@@ -564,6 +593,7 @@ pub(crate) fn draw(state: &State, dialog: &Dialog, theme: &Theme, area: Rect, bu
         Dialog::Pick(pick) => draw_choice(state, pick, theme, area, buf),
         Dialog::Preview(preview) => draw_preview(state, preview, theme, area, buf),
         Dialog::Confirm(confirm) => draw_confirm(state, confirm, theme, area, buf),
+        Dialog::Refusal(refusal) => draw_refusal(state, refusal, theme, area, buf),
     }
 }
 
@@ -577,6 +607,7 @@ pub(crate) fn one_line(dialog: &Dialog) -> String {
         },
         Dialog::Preview(preview) => format!("{}? Enter, Esc", preview.impact.line),
         Dialog::Confirm(confirm) => format!("type {} or Esc", confirm.impact.confirmation),
+        Dialog::Refusal(_) => String::from("drill not run: Esc"),
     }
 }
 
@@ -619,8 +650,13 @@ fn draw_arm(state: &State, arm: &ArmForm, theme: &Theme, area: Rect, buf: &mut B
         Access::Viewer | Access::Operator => "submit commands; no faults",
     };
     push_labeled(&mut lines, theme, available, "allows", what, text);
-    if let Some(row) = arm.refused.and_then(|refused| action::binding(refused.action)) {
-        push_labeled(&mut lines, theme, available, "then", row.help, text);
+    let then = match &arm.then {
+        Some(AfterArming::Key { action, .. }) => action::binding(*action).map(|row| row.help.to_owned()),
+        Some(AfterArming::Drill(request)) => Some(format!("run the drill: {}", safe(&request.listed.drill.name))),
+        None => None,
+    };
+    if let Some(then) = then {
+        push_labeled(&mut lines, theme, available, "then", &then, text);
     }
     let no_drill = state.view.session.arm_error(Access::Chaos);
     if let Some(reason) = &no_drill {
@@ -728,6 +764,18 @@ fn draw_choice(state: &State, pick: &ChoiceDialog, theme: &Theme, area: Rect, bu
     LineWriter::new(buf, below, 2, state).write(keys, theme.style(Slot::Muted));
 }
 
+fn draw_refusal(state: &State, refusal: &Refusal, theme: &Theme, area: Rect, buf: &mut Buffer) {
+    let mut lines = Vec::new();
+    push_labeled(&mut lines, theme, text_width(area), "because", &safe(&refusal.reason), theme.style(Slot::Warn));
+    let mut keys = "Esc closes";
+    if let Some(command) = &refusal.command {
+        push_labeled(&mut lines, theme, text_width(area), "run", &safe(command), theme.style(Slot::Key));
+        keys = "Enter copies the command  Esc closes";
+    }
+    let below = draw_body(state, theme, area, buf, "The drill was not started", &lines, 2);
+    LineWriter::new(buf, below, 1, state).write(keys, theme.style(Slot::Muted));
+}
+
 fn draw_preview(state: &State, preview: &Preview, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let lines =
         impact_lines(state, &preview.impact, &preview.expected, "", theme.style(Slot::Warn), theme, text_width(area));
@@ -763,6 +811,7 @@ fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf
         (true, true) => "loses the leader and the QUORUM",
         (false, true) => "loses the QUORUM",
         (true, false) => "loses the leader",
+        (false, false) if matches!(confirm.operation, Operation::Members(_)) => "changes the members",
         (false, false) => "a drill in PRODUCTION",
     };
     let lines = impact_lines(state, impact, &confirm.expected, takes, theme.style(Slot::Bad), theme, text_width(area));

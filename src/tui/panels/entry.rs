@@ -16,7 +16,6 @@ use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::text::{Span, span};
 use crate::util::text::safe;
 use crate::util::time::ClusterTime;
-use crate::util::units::clock;
 
 /// Returns the description, term and style for an entry's state on one node.
 fn describe_cell(cell: Cell) -> (&'static str, Option<u64>, Slot) {
@@ -48,7 +47,7 @@ fn acknowledged(state: &State, context: &DrawContext<'_>, index: Index) -> Optio
         known.entry(state.entry_history.on_disk_at(node, index)).or_default().push(node);
     }
     let by = |(at, nodes): (&Option<ClusterTime>, &Vec<NodeId>)| match at {
-        Some(at) => format!("{} by {}", format_node_ids(nodes), clock(*at)),
+        Some(at) => format!("{} by {}", format_node_ids(nodes), state.time_of(*at)),
         None => format_node_ids(nodes),
     };
     Some(known.iter().map(by).collect::<Vec<_>>().join(", "))
@@ -81,7 +80,8 @@ pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) ->
         ("committed", state.entry_history.committed_at(index)),
         ("applied", command.map(|(_, at)| at)),
     ];
-    let stages: Vec<_> = stages.iter().filter_map(|(what, at)| Some(format!("{what} {}", clock((*at)?)))).collect();
+    let stages: Vec<_> =
+        stages.iter().filter_map(|(what, at)| Some(format!("{what} {}", state.time_of((*at)?)))).collect();
     if !stages.is_empty() && !is_conflict {
         push_field("times", &stages.join(", "), Slot::Text);
     }

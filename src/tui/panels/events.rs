@@ -6,23 +6,22 @@ use ratatui::widgets::Widget;
 
 use crate::model::Hosting;
 use crate::tui::action::BrowseAction;
-use crate::tui::elements::Pane;
+use crate::tui::elements::{Pane, Tone};
 use crate::tui::event_log::{EventCursor, EventLine, Routine};
 use crate::tui::filters::{self, matches_filter};
 use crate::tui::layout::Areas;
+use crate::tui::operator_layout;
 use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::frame::{PaneFrame, draw_frame};
 use crate::tui::widgets::text::{Span, fit, spacer, span, tone_style, truncate_at_word, width, wrap_to_rows};
 use crate::tui::widgets::{ListView, selection_marker};
-use crate::util::text::{safe, utc};
+use crate::util::text::safe;
 use crate::util::time::UnixTime;
 use crate::util::units::{clock, duration};
 
 /// The width of the time column.
 const TIME_WIDTH: u16 = 9;
-/// The length of a date such as `2026-11-22`.
-const DATE_LEN: usize = 10;
 /// The maximum number of rows per event.
 const MAX_EVENT_ROWS: usize = 3;
 
@@ -137,18 +136,51 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let first = top_serial(state, columns, (height - lines.len()) as u16).unwrap_or(u64::MAX);
     let events = state.events.lines.iter().rev().skip_while(|event| event.serial > first);
     let mut highlighted = 0..0;
+    let mut starts = Vec::new();
     for event in events.filter(|event| shows_event(state, event)) {
         let start = lines.len();
         if start >= height {
             break;
         }
         let is_selected = selected == Some(event.serial);
+        starts.push((event.serial, start));
         lines.extend(event_lines(state, theme, event, is_selected, columns, height - start));
         if is_selected {
             highlighted = start..lines.len();
         }
     }
+
+    // Later events must not push out the beginning of what is still wrong. Each line that is kept
+    // takes a row from the others, which can hide one more beginning.
+    let mut kept = Vec::new();
+    for beginning in open_beginnings(state).into_iter().take(height.div_ceil(2)) {
+        let rows = height - kept.len();
+        if !starts.iter().any(|(serial, start)| *serial == beginning.serial && *start < rows) {
+            kept.extend(event_lines(state, theme, beginning, false, columns, 1));
+        }
+    }
+    lines.truncate(height - kept.len());
+    lines.extend(kept.into_iter().rev());
     ListView::new(state, theme, lines).highlight(highlighted).render(inner, buf);
+}
+
+/// Returns the first line of each incident that goes on, oldest first, unless the user is looking at others.
+fn open_beginnings(state: &State) -> Vec<&EventLine> {
+    if !operator_layout::applies(&state.view) || state.events.cursor.is_some() || !state.panels.events.filter.is_empty()
+    {
+        return Vec::new();
+    }
+    let mut lines = Vec::new();
+    for incident in state.view.history.incidents.iter().filter(|incident| incident.ended.is_none()) {
+        let begins = |line: &&EventLine| {
+            let is_about_it = line.node.is_none_or(|node| incident.members.contains(&node));
+            line.at == incident.began && line.milestone.is_some() && line.tone != Tone::Good && is_about_it
+        };
+        lines.extend(state.events.lines.iter().rev().take_while(|line| !line.is_from_journal).find(begins));
+    }
+    lines.sort_by_key(|line| line.serial);
+    lines.dedup_by_key(|line| line.serial);
+    lines
 }
 
 fn pinned_line(state: &State, theme: &Theme, event: &EventLine) -> Vec<Span> {
@@ -193,7 +225,7 @@ fn time_column(state: &State, theme: &Theme, event: &EventLine) -> [Span; 2] {
 }
 
 /// Returns the frame's note about masking, the filter and the scroll position.
-fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
+fn frame_note(state: &State, theme: &Theme) -> [Span; 3] {
     let muted = theme.style(Slot::Muted);
     let newest = state.events.newest();
     let note = match (state.events.cursor, newest) {
@@ -214,27 +246,18 @@ fn frame_note(state: &State, theme: &Theme) -> [Span; 2] {
     } else {
         span(format!("/{}  Esc shows all", safe(filter)), theme.style(Slot::Info))
     };
-    let masked = if state.view.session.values_masked { "values masked  " } else { "" };
-    [span(masked, muted), note]
+    let hides_values = state.view.session.values_masked && state.panels.events.shows_all;
+    let zone = if state.view.session.hosting == Hosting::Attached { "times in UTC  " } else { "" };
+    [span(if hides_values { "values masked  " } else { "" }, muted), span(zone, muted), note]
 }
 
-/// Formats an event's time, normally as cluster time.
-///
-/// Cluster time starts at zero when the console starts, so it does not suit attached clusters or
-/// journal events. They use UTC instead. An event from today shows its time of day, and an older
-/// one shows its date.
+/// Formats an event's time. Cluster time begins with the console, so it does not suit a journal's events.
 pub(crate) fn format_time(state: &State, line: &EventLine) -> String {
-    let Some(unix_time) = line
-        .unix_time
-        .filter(|at| *at > UnixTime::ZERO && (line.is_from_journal || state.view.session.hosting == Hosting::Attached))
-    else {
-        return clock(line.at);
-    };
-    let at = utc(unix_time.since_start());
-    let today = utc(state.view.unix_time.since_start());
-    let part = if at.get(..DATE_LEN) == today.get(..DATE_LEN) { DATE_LEN + 1..DATE_LEN + 9 } else { 0..DATE_LEN };
-    let part = at.get(part).unwrap_or_default();
-    part.strip_prefix("20").filter(|day| day.contains('-')).unwrap_or(part).to_owned()
+    let is_dated = line.is_from_journal || state.view.session.hosting == Hosting::Attached;
+    match line.unix_time {
+        Some(at) if is_dated && at > UnixTime::ZERO => state.time_of_day(at),
+        _ => clock(line.at),
+    }
 }
 
 /// Formats the repeat count and duration of a merged line. Returns an empty string for a single

@@ -1,4 +1,4 @@
-//! The pane with the engine's own figures: a table of all members, or a summary of the selected one.
+//! The pane with another engine's own figures: a table of all members, or a summary of the selected one.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,6 @@ use ratatui::buffer::Buffer;
 use ratatui::widgets::Widget;
 
 use super::nodes;
-use crate::insight::trends::figures;
 use crate::model::{ClusterView, Figure, NodeView, Unit};
 use crate::tui::layout::{self, Areas};
 use crate::tui::state::State;
@@ -22,7 +21,7 @@ const VALUE_WIDTH: u16 = 11;
 
 /// Returns the figures that at least one member has reported, with their labels and units.
 pub(crate) fn listed(view: &ClusterView) -> Vec<(Figure, &'static str, Unit)> {
-    let mut known: BTreeSet<_> = view.nodes.iter().flat_map(|node| figures(node).into_keys()).collect();
+    let mut known: BTreeSet<_> = view.nodes.iter().flat_map(|node| node.vitals.figures.keys().copied()).collect();
     if known.contains(&Figure::RequestTime) {
         known.remove(&Figure::ReadTime);
     }
@@ -39,7 +38,10 @@ pub(crate) fn table_width(state: &State) -> u16 {
 }
 
 fn cell(context: &DrawContext<'_>, node: &NodeView, figure: Figure, unit: Unit) -> Vec<Span> {
-    context.value(node, figures(node).get(&figure).filter(|_| context.is_fresh(node)).map(|value| unit.format(*value)))
+    context.value(
+        node,
+        node.vitals.figures.get(&figure).filter(|_| context.is_fresh(node)).map(|value| unit.format(*value)),
+    )
 }
 
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {

@@ -11,7 +11,6 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, span, wrap_lines};
 use crate::util::text::safe;
-use crate::util::units::clock;
 
 /// The maximum width of the page.
 pub(crate) const WIDTH: u16 = 116;
@@ -80,7 +79,7 @@ fn forecast_lines(state: &State, past: &PastForecast, theme: &Theme, columns: u1
     let mut push_field =
         |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &safe(value), slot, theme, columns));
     push_field("did", &command::line(state.session.grammar(), &forecast.operation), Slot::Text);
-    push_field("when", &clock(past.at), Slot::Text);
+    push_field("when", &state.time_of(past.at), Slot::Text);
     push_field("expected", &insight::describe_forecast(&state.view, forecast), Slot::Text);
     push_field(outcome_name(past), &insight::describe_forecast_result(past), slot(past.result.as_ref()));
     lines

@@ -113,6 +113,9 @@ fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
     if attachment.is_unverified {
         all.push(StatusItem { priority: EXPANDABLE, long: band(" TLS UNVERIFIED "), short: band(" UNVERIFIED ") });
     }
+    if view.session.chaos && view.session.hosting == Hosting::Attached && view.session.mode == SessionMode::Observe {
+        all.push(status_item(4, vec![span("accepts faults", muted)]));
+    }
     all.extend(mode(state, theme));
     all
 }
@@ -154,12 +157,16 @@ pub(crate) fn count_members(view: &ClusterView) -> (String, Slot) {
     let is_member = |id: &NodeId| !view.is_outsider(*id);
     let members: Vec<_> = view.nodes.iter().filter(|node| is_member(&node.id)).collect();
     let runs = |id: &&NodeId| is_member(id) && view.node(**id).is_some_and(NodeView::is_running);
-    let groups = if view.links.is_empty() { Vec::new() } else { insight::connected_groups(view) };
+    let is_watched = view.session.hosting == Hosting::Attached || (view.is_polled() && view.running_count() > 0);
+    let cut_off = if is_watched { insight::cut_off(view) } else { Vec::new() };
+    let groups = if view.links.is_empty() && cut_off.is_empty() { Vec::new() } else { insight::connected_groups(view) };
     let sides: Vec<_> =
         groups.iter().map(|group| group.iter().filter(runs).count()).filter(|count| *count > 0).collect();
     let (count, word) = if sides.len() > 1 {
         (sides.into_iter().max(), "connected")
-    } else if view.session.hosting == Hosting::Attached || (view.is_polled() && view.running_count() > 0) {
+    } else if !cut_off.is_empty() {
+        (sides.first().map(|count| count.saturating_sub(cut_off.len())), "connected")
+    } else if is_watched {
         (insight::count_up(view), "up")
     } else {
         let running: Vec<_> = members.iter().filter(|node| node.is_running()).collect();

@@ -127,9 +127,6 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         let long = vec![span(format!("{count}: {}", list.join("; ")), style)];
         all.push(StatusItem { priority: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
     }
-    if view.session.values_masked {
-        all.push(status_item(5, vec![span("values masked", theme.style(Slot::Muted))]));
-    }
     if let Some(load) = view.load {
         let left = load.remaining.map_or_else(String::new, |left| format!(" for {}", duration(left)));
         all.push(status_item(6, vec![span(format!("load {}/s{left}", load.per_second), theme.style(Slot::Info))]));

@@ -10,7 +10,7 @@ use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
 use super::page::{LABEL_WIDTH, label, labeled};
-use super::{links, side};
+use super::{health, links};
 use crate::insight::{self, describe_step_down};
 use crate::model::TICK;
 use crate::model::{ClusterView, Latency, Metrics, NativeReport, NodeView, RunState, Traffic};
@@ -39,7 +39,8 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let frame = PaneFrame { title: &title, note: &[], focused: false, boxed: true };
     let inner = draw_frame(state, theme, area, buf, &frame);
     let content_area = inset(inner);
-    let mut lines = node_lines(&context, node, content_area.width);
+    let mut lines = run_state_lines(&context, node, content_area.width);
+    lines.extend(node_lines(&context, node, content_area.width));
     let hidden = lines.len().saturating_sub(usize::from(content_area.height));
     if hidden > 0 {
         let keep = usize::from(content_area.height).saturating_sub(1);
@@ -86,7 +87,7 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
 }
 
 /// Returns the lines about a node's role, run state, connection and alarms.
-fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
+pub(crate) fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
     let theme = context.theme;
     let (role, style) = context.role(node, false);
     let mut lines = vec![vec![span(label("role"), theme.style(Slot::Muted)), span(role, style)]];
@@ -131,34 +132,36 @@ fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> 
             lines.extend(labeled("at", &address, Slot::Text, theme, columns));
             lines.extend(labeled("heard", &timings, Slot::Text, theme, columns));
         }
-        lines.extend(labeled(
-            "program",
-            &format!("{} {}", safe(&context.view.engine.name), or_unknown(&reach.version)),
-            Slot::Text,
-            theme,
-            columns,
-        ));
+        let process = reach.process_id.map(|id| format!(", process {id}")).unwrap_or_default();
+        let program = format!("{} {}{process}", safe(&context.view.engine.name), or_unknown(&reach.version));
+        lines.extend(labeled("program", &program, Slot::Text, theme, columns));
     }
-    for alarm in context.view.alarms.iter().filter(|alarm| alarm.node == node.id) {
-        lines.extend(labeled("alarm", &safe(&alarm.text), Slot::Bad, theme, columns));
+    for alarm in context.view.alarms.iter().filter(|alarm| alarm.about == node.id) {
+        let text = if alarm.node == node.id { safe(&alarm.text) } else { health::describe_alarm(alarm) };
+        let since =
+            if alarm.number > 0 { format!(", since {}", context.state.time_of(alarm.since)) } else { String::new() };
+        lines.extend(labeled("alarm", &(text + &since), Slot::Bad, theme, columns));
     }
     lines
 }
 
-/// Returns the lines about active faults, stopped nodes and alarms.
-pub(crate) fn cluster_lines(context: &DrawContext<'_>) -> Vec<Vec<Span>> {
-    let lines = side::problem_lines(context.state, context.theme, true);
-    if lines.is_empty() { lines } else { [vec![Vec::new()], lines].concat() }
+/// Returns the lines about the injected faults that concern a node.
+pub(crate) fn fault_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
+    let faults = context.view.faults.iter().filter(|fault| fault.nodes.contains(&node.id));
+    let line =
+        |fault| labeled("fault", &health::describe_fault(context.state, fault), Slot::Warn, context.theme, columns);
+    faults.flat_map(line).collect()
 }
 
+/// Returns the lines about what the node last reported.
 pub(crate) fn node_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<Vec<Span>> {
-    let mut lines = run_state_lines(context, node, columns);
     if let Some(own) = &node.native {
-        lines.extend(status_lines(context, node, own, columns));
+        status_lines(context, node, own, columns)
     } else if node.role.is_some() {
-        lines.extend(polled_lines(context, node, columns));
+        polled_lines(context, node, columns)
+    } else {
+        Vec::new()
     }
-    lines
 }
 
 /// Returns the lines about a polled member's status and its unavailable data sources.

@@ -8,7 +8,6 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, span};
 use crate::util::text::safe;
-use crate::util::units::clock;
 
 /// The widths of the time column and the description column.
 const TIME_WIDTH: usize = 11;
@@ -74,7 +73,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         let style = if arrives { text } else { theme.style(Slot::Warn) };
         let lost = if arrives { "" } else { ", lost" };
         lines.push(vec![
-            span(format!("{:<TIME_WIDTH$}", clock(message.sent_at)), muted),
+            span(format!("{:<TIME_WIDTH$}", state.time_of(message.sent_at)), muted),
             span(row(ids.len(), step, Some((from, to, arrives)), glyphs), style),
             span(format!("  {}{lost}", describe(&message)), style),
         ]);

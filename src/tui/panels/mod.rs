@@ -18,6 +18,7 @@ pub mod health;
 pub mod help;
 pub mod hints;
 pub mod inspector;
+pub mod journal;
 pub mod links;
 pub mod log;
 pub mod members;
@@ -61,6 +62,7 @@ pub struct Panels {
     pub timeline: TimelinePanel,
     pub prompt: PromptHistory,
     pub diagnosis: DiagnosisPanel,
+    pub own_drills: drills::OwnDrills,
     /// The result of the last `compare` command.
     pub comparison: BranchComparison,
 }
@@ -77,6 +79,7 @@ impl Panels {
             timeline: TimelinePanel::default(),
             prompt: PromptHistory::default(),
             diagnosis: DiagnosisPanel::default(),
+            own_drills: drills::OwnDrills::default(),
             comparison: BranchComparison::default(),
         }
     }

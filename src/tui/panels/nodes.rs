@@ -33,7 +33,7 @@ use crate::util::units::{age, counted, duration, percent, rate, short_count, siz
 const ALWAYS: u8 = u8::MAX;
 
 /// The columns that the default layout always shows.
-const MAIN_COLUMNS: [&str; 6] = ["term", "length", "commit", "applied", "sent", "received"];
+const MAIN_COLUMNS: [&str; 7] = ["pid", "term", "length", "commit", "applied", "sent", "received"];
 
 /// Columns that only native nodes fill. They stay empty for members that the console polls.
 const STREAMED_ONLY: [&str; 12] = [
@@ -286,6 +286,15 @@ impl Column {
     }
 }
 
+fn process_id(node: &NodeView) -> Option<u32> {
+    node.connection.as_ref()?.process_id
+}
+
+/// Returns the width of the column of process IDs, or 0 if the console has started no processes.
+pub(crate) fn pid_width(view: &ClusterView) -> u16 {
+    view.nodes.iter().filter_map(process_id).max().map_or(0, |id| layout::digits(id.into()).max(3))
+}
+
 /// All columns that this cluster can fill.
 fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
     let nodes = &context.view.nodes;
@@ -300,6 +309,8 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Column> {
     let group = text_column("side", 8, ALWAYS, |c, n| vec![c.side(n.id).unwrap_or_else(|| c.unknown())]);
     let mut all: Vec<_> = context.view.members.is_joint().then_some(votes).into_iter().collect();
     all.extend((context.groups.len() > 1).then_some(group));
+    let pid = pid_width(context.view);
+    all.extend((pid > 0).then(|| number_column("pid", 14, pid, |c, n| c.value(n, process_id(n)))));
     all.extend([
         number_column("term", 20, widest(|node| node.term.map(|term| term.0)), |c, n| c.value(n, n.term)),
         text_column("vote", name.max(4), 10, |c, n| c.value(n, n.voted_for)),
@@ -383,7 +394,7 @@ fn polled_columns() -> [Column; 4] {
 fn is_polled_default(node: &NodeView, column: &str) -> bool {
     let vitals = &node.vitals;
     match column {
-        "commit" | "follows" | "age" => true,
+        "commit" | "follows" | "age" | "pid" => true,
         "term" | "last" => node.term.is_some(),
         "applied" | "lag" => node.applied.is_some(),
         "sent" | "received" => vitals.figures.contains_key(&Figure::SentBytes),

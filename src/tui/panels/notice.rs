@@ -7,7 +7,7 @@ use super::health::Cause;
 use super::presentation::active_show;
 use super::{events, health, tour};
 use crate::insight;
-use crate::model::{ClusterView, FaultKind, Hosting, NodeView, RunState};
+use crate::model::{ClusterView, FaultKind, NodeView, RunState};
 use crate::tui::action::BrowseAction;
 use crate::tui::layout::Areas;
 use crate::tui::state::{InputMode, State};
@@ -39,36 +39,26 @@ fn items(state: &State, theme: &Theme) -> Vec<StatusItem> {
     let gives_tips =
         matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.session.capabilities().owns_cluster;
     let recovery = recovery_tip(state, view).filter(|_| gives_tips).map(|tip| item(7, tip, Slot::Info));
-    let groups = groups_summary(state);
-    let remark = || {
-        if view.session.chaos && view.session.hosting == Hosting::Attached {
-            return Some(item(7, "these nodes accept injected faults".to_owned(), Slot::Muted));
-        }
-        if let Some(tip) = experiment_tip(state, view).filter(|_| gives_tips) {
-            return Some(item(7, tip, Slot::Info));
-        }
-        let (summary, is_healthy) = groups.clone()?;
-        is_healthy.then(|| item(5, summary, Slot::Muted))
-    };
+    let remark = || experiment_tip(state, view).filter(|_| gives_tips).map(|tip| item(7, tip, Slot::Info));
     let (cause, advice) = match (health::cause(state, view, theme), recovery) {
         (Some(Cause { without_advice: Some(cause), .. }), Some(tip)) => (Some(cause), Some(tip)),
         (Some(cause), _) => (Some(cause.with_advice), None),
         (None, tip) => (None, tip.or_else(remark)),
     };
     let mut all: Vec<_> = cause.into_iter().chain(health::problems(state, view, theme)).chain(advice).collect();
-    if let Some((summary, false)) = groups {
-        all.push(item(5, summary, Slot::Warn));
-    }
+    all.extend(groups_trouble(state).map(|summary| item(5, summary, Slot::Warn)));
     all.extend(insight::engine_warnings(&state.view).into_iter().map(|text| item(5, text, Slot::Muted)));
     all
 }
 
-/// Returns the state of the cluster's groups, and whether all of them are healthy.
-fn groups_summary(state: &State) -> Option<(String, bool)> {
-    let groups = state.session.groups()?;
-    let is_healthy = groups.as_ref().is_ok_and(|all| all.groups().first().is_none_or(|worst| worst.causes.is_empty()));
-    let summary = groups.as_ref().map_or_else(|_| "groups unknown".to_owned(), |all| all.summary());
-    Some((format!("{summary} ({})", state.keymap.key_of(BrowseAction::Groups)), is_healthy))
+/// Returns the state of the cluster's groups, unless all of them are healthy.
+fn groups_trouble(state: &State) -> Option<String> {
+    let summary = match state.session.groups()? {
+        Ok(all) if all.groups().first().is_none_or(|worst| worst.causes.is_empty()) => return None,
+        Ok(all) => all.summary(),
+        Err(_) => "groups unknown".to_owned(),
+    };
+    Some(format!("{summary} ({})", state.keymap.key_of(BrowseAction::Groups)))
 }
 
 /// Suggests how to go on from a paused clock or a fault.

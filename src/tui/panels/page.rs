@@ -4,7 +4,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
-use super::{clients, comparison, diagnosis, entry, forecasts, inspector, links, messages, safety};
+use super::{clients, comparison, diagnosis, entry, forecasts, inspector, journal, links, messages, safety};
 use crate::model::Topic;
 use crate::tui::action::OverlayAction;
 use crate::tui::effect::{ClipboardContent, Effect};
@@ -17,10 +17,10 @@ use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{self, close_and_forward, handle_overlay_action};
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::frame::{draw_popup, inset};
-use crate::tui::widgets::text::{Span, span, tone_style, wrap, wrap_lines};
+use crate::tui::widgets::text::{Span, span, tone_style, wrap};
 use crate::tui::widgets::{TextView, labeled_lines};
 use crate::util::text::utc;
-use crate::util::units::{clock, duration};
+use crate::util::units::duration;
 
 /// The width of the label column.
 pub(crate) const LABEL_WIDTH: usize = 10;
@@ -29,7 +29,12 @@ pub(crate) const LABEL_WIDTH: usize = 10;
 /// effect.
 pub(crate) fn on_unbound_key(state: &mut State, key: Key) -> Vec<Effect> {
     if let (InputMode::Detail { of, .. }, KeyCode::Char('y')) = (&state.mode, key.code) {
-        return vec![Effect::Copy(ClipboardContent::Page(*of))];
+        let logs = state.selected_node().and_then(|node| journal::log_command(state, node));
+        let content = match logs {
+            Some(command) if *of == Detail::Node => ClipboardContent::Line(command),
+            _ => ClipboardContent::Page(*of),
+        };
+        return vec![Effect::Copy(content)];
     }
     let scrolled = match key.code {
         KeyCode::Char('j') => Some(OverlayAction::Down),
@@ -137,9 +142,11 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
     match of {
         Detail::Node => match state.selected_node() {
             Some(node) => {
-                let mut lines = inspector::node_lines(&context, node, text_width);
+                let mut lines = inspector::run_state_lines(&context, node, text_width);
+                lines.extend(inspector::fault_lines(&context, node, text_width));
+                lines.extend(journal::lines(state, theme, node, text_width));
+                lines.extend(inspector::node_lines(&context, node, text_width));
                 lines.extend(inspector::peer_lines(&context, node));
-                lines.extend(wrap_lines(inspector::cluster_lines(&context), text_width));
                 let rest = |own| inspector::report_lines(&context, node, own, text_width);
                 lines.extend(node.native.as_deref().map(rest).unwrap_or_default());
                 (format!("Node {}", node.id), lines)
@@ -203,7 +210,7 @@ fn event_lines(state: &State, theme: &Theme, serial: u64, columns: u16) -> Vec<V
         let when = format!("{} before attaching, from the node's journal", duration(line.at.since_start()));
         lines.push(vec![span(label("when"), muted), span(when, text)]);
     } else {
-        lines.push(vec![span(label("when"), muted), span(clock(line.at), text)]);
+        lines.push(vec![span(label("when"), muted), span(state.time_of(line.at), text)]);
     }
     if let Some(unix_time) = line.unix_time {
         lines.push(vec![span(label("UTC"), muted), span(utc(unix_time.since_start()), text)]);

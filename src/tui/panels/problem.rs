@@ -3,7 +3,7 @@
 use ratatui::buffer::Buffer;
 use ratatui::widgets::Widget;
 
-use super::health;
+use super::{health, journal};
 use crate::model::{Hosting, policy};
 use crate::tui::action::BrowseAction;
 use crate::tui::command;
@@ -41,7 +41,7 @@ pub(crate) fn lines(state: &State, columns: u16, rows: u16) -> Vec<ProblemLine> 
     let next = match worst.remedy.as_ref().map(|remedy| (remedy, command::line(state.session.grammar(), remedy))) {
         Some((remedy, line)) if policy::required_for(remedy).is_met(&view.session) => format!("type :{line}"),
         Some((_, line)) => format!("run `{line}`; {} unlocks changes", state.keymap.key_of(BrowseAction::Arm)),
-        None => worst.next_step.to_string(),
+        None => journal::name_the_key(state, &worst.next_step.to_string()),
     };
     let next = paragraph("next", &next, Slot::Text);
 

@@ -13,7 +13,6 @@ use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{ClusterView, NodeView, Operation};
 use crate::raft::MessageKind;
 use crate::tui::action::PromptAction;
-use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::{Pane, Tone};
 use crate::tui::event::{Key, KeyCode};
@@ -23,6 +22,7 @@ use crate::tui::update::{request_typed, toast};
 use crate::tui::widgets::frame::clear;
 use crate::tui::widgets::text::{tone_style, width};
 use crate::tui::widgets::writer::{LineWriter, draw_input};
+use crate::tui::{command, replay};
 use crate::util::text::{is_safe, safe};
 
 /// The maximum number of lines in each prompt history.
@@ -279,6 +279,12 @@ fn accept(state: &mut State) -> Vec<Effect> {
     if let (PromptKind::Command, ("theme", name)) = (kind, crate::model::values::split_first_word(&line)) {
         state.mode = InputMode::Browse;
         return vec![if name.is_empty() { Effect::NextTheme } else { Effect::Theme(name.to_owned()) }];
+    }
+    if let (PromptKind::Command, ("drill" | "drills", name)) = (kind, crate::model::values::split_first_word(&line)) {
+        let name = name.to_owned();
+        push_history(&mut state.panels.prompt.lines[kind.slot()], line);
+        state.mode = InputMode::Browse;
+        return if state.replay.is_some() { replay::refuse(state) } else { vec![Effect::OpenDrills(name)] };
     }
     if let Some(hidden) = prompt.hidden {
         prompt.error = Some(format!("{}; clear the line with Ctrl-U and type it again", invisible_char_error(hidden)));

@@ -7,7 +7,7 @@ use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::widgets::text::{Span, span, wrap};
 use crate::util::text::safe;
-use crate::util::units::{checks, clock, counted, grouped};
+use crate::util::units::{checks, counted, grouped};
 
 /// The maximum width of the page.
 pub(crate) const WIDTH: u16 = 116;
@@ -38,7 +38,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         let (verdict, evidence) = match &line.verdict {
             SafetyVerdict::Ok => (format!("ok {checks}"), None),
             SafetyVerdict::Violated { evidence, at, .. } => {
-                (String::from(" VIOLATED "), Some(format!("{}, detected at {}", safe(evidence), clock(*at))))
+                (String::from(" VIOLATED "), Some(format!("{}, detected at {}", safe(evidence), state.time_of(*at))))
             }
             SafetyVerdict::Unknown { reason } => {
                 match unknown.iter_mut().find(|(known, _)| known == reason) {

@@ -54,8 +54,8 @@ pub(crate) fn handle_key(state: &mut State, key: Key) -> bool {
         _ => return false,
     }
     let words = state.search_text().to_owned();
-    if let InputMode::Drills(drills) = &mut state.mode {
-        *drills = DrillsPanel { pauses: drills.pauses, ..DrillsPanel::matching(&words) };
+    if let InputMode::Drills(drills) = &state.mode {
+        state.mode = InputMode::Drills(DrillsPanel { pauses: drills.pauses, ..DrillsPanel::matching(state, &words) });
     } else if let InputMode::Detail { scroll, .. } = &mut state.mode {
         *scroll = 0;
     }

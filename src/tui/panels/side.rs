@@ -18,7 +18,7 @@ use crate::tui::widgets::text::{Span, span, wrap_lines};
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::text::safe;
 use crate::util::time::ClusterDuration;
-use crate::util::units::{clock, duration, rate, size};
+use crate::util::units::{duration, rate, size};
 
 /// The height of the clients panel, including its frame.
 const CLIENTS_HEIGHT: u16 = 10;
@@ -118,7 +118,7 @@ pub(crate) fn client_lines(state: &State, theme: &Theme) -> Vec<Vec<Span>> {
 
 /// Lists active faults, stopped nodes and alarms. `with_description` adds a description of each
 /// fault.
-pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool) -> Vec<Vec<Span>> {
+fn problem_lines(state: &State, theme: &Theme, with_description: bool) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
     let warn = theme.style(Slot::Warn);
     let bad = theme.style(Slot::Bad);
@@ -127,7 +127,7 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
         let mut line = vec![span(format!("#{} ", fault.number), muted), span(describe_fault(state, fault), warn)];
         // Show the start time only for faults without a countdown.
         if fault.remaining.is_none() {
-            line.push(span(format!("  until healed, since {}", clock(fault.since)), muted));
+            line.push(span(format!("  until healed, since {}", state.time_of(fault.since)), muted));
         }
         lines.push(line);
         if let Some((_, what)) = command::usage(state.session.grammar(), &fault.text).filter(|_| with_description) {
@@ -143,7 +143,7 @@ pub(crate) fn problem_lines(state: &State, theme: &Theme, with_description: bool
         lines.push(vec![span(format!("{} heals all faults", state.keymap.key_of(BrowseAction::Heal)), muted)]);
     }
     for alarm in &state.view.alarms {
-        let since = if alarm.number > 0 { format!("  since {}", clock(alarm.since)) } else { String::new() };
+        let since = if alarm.number > 0 { format!("  since {}", state.time_of(alarm.since)) } else { String::new() };
         lines.push(vec![span("alarm ", bad), span(describe_alarm(alarm), theme.style(Slot::Text)), span(since, muted)]);
     }
     lines

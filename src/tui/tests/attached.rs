@@ -114,7 +114,7 @@ fn header_shows_cluster_and_session_mode() {
     for (width, height) in SIZES {
         let observe = Screen::new(width, height, views::attached());
         assert!(observe.shows(&["prod-eu", "n3 leads term 7", "age 0.1s"]), "{}", observe.text());
-        assert!(observe.shows(&["Cluster", "read-only"]) && observe.shows(&["accept injected faults"]));
+        assert!(observe.shows(&["Cluster", "read-only"]) && observe.shows(&["accepts faults"]));
 
         let drill = Screen::new(width, height, views::drill());
         assert!(drill.shows(&["DRILL 09:58 left"]), "{}", drill.text());
@@ -122,14 +122,14 @@ fn header_shows_cluster_and_session_mode() {
         assert!(Screen::new(width, height, views::partly_unreachable()).shows(&["ALARMS 2"]));
     }
     assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["read-only"]));
-    assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["injected faults"]));
+    assert!(!Screen::new(80, 24, views::healthy(5)).shows(&["accepts faults"]));
     let mut processes = views::stopped();
     processes.session.hosting = Hosting::Processes;
     let processes = Screen::new(120, 40, processes);
     assert!(processes.shows(&["processes"]) && processes.shows(&["PAUSED"]));
     let mut safe = views::attached();
     safe.session.chaos = false;
-    assert!(!Screen::new(80, 24, safe).shows(&["injected faults"]));
+    assert!(!Screen::new(80, 24, safe).shows(&["accepts faults"]));
     assert!(Screen::new(70, 3, views::attached()).shows(&["ATTACHED OBSERVE n3 leads"]));
 }
 
@@ -203,9 +203,15 @@ fn refused_key_opens_the_arming_form_at_its_level_and_then_continues() {
     for (view, keys, access, then) in cases {
         let mut screen = Screen::new(80, 24, view.clone());
         screen.keys(keys).keys("<enter>");
-        assert!(screen.shows(&["enter a reason"]) && screen.take_requests().is_empty(), "{}", screen.text());
-        screen.keys("practice<enter>");
-        let arm = Operation::Arm { access, duration: Duration::from_mins(15), reason: "practice".into() };
+        // A console that is armed already offers the reason that it has.
+        let reason = if let SessionMode::Armed { reason, .. } = &view.session.mode {
+            reason.clone()
+        } else {
+            assert!(screen.shows(&["enter a reason"]) && screen.take_requests().is_empty(), "{}", screen.text());
+            screen.keys("practice<enter>");
+            "practice".to_owned()
+        };
+        let arm = Operation::Arm { access, duration: Duration::from_mins(15), reason };
         assert_eq!(screen.take_requests(), [arm]);
         screen.view(view);
         assert!(matches!(screen.state.mode, InputMode::Browse), "the nodes have not accepted it yet");

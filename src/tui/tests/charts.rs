@@ -67,30 +67,37 @@ fn titles(screen: &Screen) -> Vec<String> {
 }
 
 #[test]
-fn at_most_three_charts_are_shown_and_each_member_has_a_lane() {
-    for (width, height) in [(80, 44), (120, 50), (200, 70)] {
-        let screen = watch(width, height, 20);
-        let titles = titles(&screen);
-        assert!((1..=3).contains(&titles.len()) && titles[0] == "write p99", "{titles:?}\n{}", screen.text());
-        for node in &screen.state.view.nodes {
-            let lanes = chart_rows(&screen).into_iter().filter(|row| row.contains(&format!(" {}  ", node.id)));
-            // Only a leader times writes.
-            assert_eq!(lanes.count(), titles.len() - usize::from(!node.is_leader()), "{}", screen.text());
+fn charts_stay_the_same_and_in_place_whatever_happens() {
+    for (width, height) in [(80, 44), (120, 40), (200, 70)] {
+        let place = watch(width, height, 0).state.areas().charts;
+        for seconds in [0, 3, 20, 35, 50] {
+            let screen = watch(width, height, seconds);
+            assert_eq!(titles(&screen), ["commits", "write p99", "lag"], "{}", screen.text());
+            assert_eq!(screen.state.areas().charts, place, "{}", screen.text());
+            assert!(!screen.shows(&["raft-tui ─"]) && !screen.shows(&["values masked"]), "{}", screen.text());
         }
-        assert!(!screen.shows(&["What is wrong"]), "{}", screen.text());
     }
+    assert!(watch(80, 24, 20).shows(&["commits", "40/s", "write p99", "48ms", "lag"]));
 }
 
 #[test]
-fn first_screen_shows_the_logs_and_charts_grow_once_they_show_something() {
-    for (width, height) in [(80, 24), (120, 40), (200, 70)] {
-        let screen = watch(width, height, 3);
-        assert!(screen.shows(&["n3", "snapshot 1–96", "6", "7"]), "{}", screen.text());
-        assert!(titles(&screen).is_empty() && screen.shows(&["write p99", "48ms", "commits"]), "{}", screen.text());
+fn logs_appear_while_they_are_short_or_conflict_and_on_their_key() {
+    for (width, height) in [(80, 24), (120, 40)] {
+        let has_log = |screen: &Screen| !screen.state.areas().log.is_empty();
+        let mut long = watch(width, height, 3);
+        assert!(!has_log(&long), "{}", long.text());
+        assert!(has_log(long.keys("<tab>")), "{}", long.text());
+
+        let mut short = views::attached();
+        for node in &mut short.nodes {
+            views::change(node, |own| own.status.last.index = Index(9));
+        }
+        assert!(has_log(&Screen::new(width, height, short)));
     }
-    let screen = watch(120, 40, 20);
-    assert!(titles(&screen).contains(&"sync p99".into()), "{}", screen.text());
-    assert!(screen.shows(&["n3", "snapshot 1–96"]), "{}", screen.text());
+    let mut conflict = views::partitioned();
+    conflict.session.hosting = crate::model::Hosting::Attached;
+    assert!(crate::insight::logs::find_anomalies(&conflict).iter().any(|anomaly| anomaly.is_conflict));
+    assert!(!Screen::new(120, 50, conflict).state.areas().log.is_empty());
 }
 
 #[test]
@@ -130,13 +137,10 @@ fn zoomed_charts_show_current_values_and_scale_to_the_peak_or_quota() {
 }
 
 #[test]
-fn chart_of_the_resource_at_fault_comes_first() {
+fn zoomed_charts_begin_with_those_that_are_high() {
     let mut screen = watch(120, 40, 20);
-    for mut view in (21..30).map(view_at) {
-        view.nodes[1].vitals.database.as_mut().unwrap().bytes = 2_100_000_000;
-        screen.view(view);
-    }
-    assert!(screen.shows(&["What is wrong"]) && titles(&screen)[0] == "database", "{}", screen.text());
+    screen.keys("<shift-tab>z");
+    assert_eq!(titles(&screen)[0], "sync p99", "{}", screen.text());
 }
 
 #[test]
@@ -190,7 +194,7 @@ fn replay_draws_the_charts_as_they_were_at_that_time() {
         let mut screen = Screen::new(120, 40, view_at(0));
         replay.seek(Seek::At(ClusterTime::from_micros(second * SECOND)));
         replay.show(&mut screen.state);
-        assert_eq!(!titles(&screen).is_empty(), second > 5, "{}", screen.text());
+        assert!(!titles(&screen).is_empty(), "{}", screen.text());
         assert_eq!(chart_rows(&screen), chart_rows(&watch(120, 40, second)));
     }
 }

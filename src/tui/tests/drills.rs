@@ -3,20 +3,21 @@
 use std::time::Duration;
 
 use super::snapshot;
-use crate::drill::DrillVerdict;
 use crate::drill::progress::DrillProgress;
 use crate::drill::watch::{ConditionStatus, LiveCondition};
+use crate::drill::{DrillVerdict, catalog, file};
 use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode};
 use crate::support::screen::Screen;
 use crate::support::views;
 use crate::tui::effect::Effect;
 use crate::tui::event::UiEvent;
-use crate::tui::panels::drills::{DrillRequest, DrillResult, DrillUpdate};
+use crate::tui::panels::drills::{DrillRequest, DrillResult, DrillUpdate, ListedDrill};
 use crate::tui::state::InputMode;
 use crate::tui::theme::Depth;
 
-fn drill_request(pauses: bool, confirmed: bool) -> DrillRequest {
-    DrillRequest { name: "kill-leader", pauses, confirmed }
+fn drill_request(name: &str, pauses: bool, confirmed: bool) -> DrillRequest {
+    let drill = file::parse(catalog::text(name).expect("the drill should be built in")).expect("it should parse");
+    DrillRequest { listed: ListedDrill { name: name.into(), drill: drill.into() }, pauses, confirmed }
 }
 
 /// Returns the progress of a drill with an active fault.
@@ -93,7 +94,7 @@ fn drill_can_be_previewed_run_and_aborted() {
     assert!(screen.shows(&["fault", "crash n3"]) && screen.shows(&["affects", "n3"]), "{}", screen.text());
     assert!(screen.effects.is_empty() && screen.state.drill.is_none(), "nothing has begun");
     screen.keys("p<enter>");
-    assert_eq!(std::mem::take(&mut screen.effects), [Effect::StartDrill(drill_request(true, false))]);
+    assert_eq!(std::mem::take(&mut screen.effects), [Effect::StartDrill(drill_request("kill-leader", true, false))]);
     let question = Some("press Enter to go on".to_owned());
     screen.event(UiEvent::Drill(DrillUpdate::Progress(DrillProgress { question, ..progress() })));
     assert!(screen.shows(&["ok", "leader != target within 5s"]) && screen.shows(&["not now", "writes"]));
@@ -119,9 +120,11 @@ fn unsupported_drill_does_not_start() {
     let capabilities = crate::model::Capabilities { pause: views::NONE.pause, ..views::IN_PROCESS };
     let mut screen = Screen::with(120, 40, views::healthy(5), capabilities);
     screen.keys("Djj<enter>");
-    assert!(screen.shows(&["cannot run here"]), "{}", screen.text());
-    screen.keys("<enter>");
+    assert!(screen.shows(&["not here"]), "{}", screen.text());
+    // At the refusal, no letter runs as a key.
+    screen.keys("<enter>game day: quit, crash, Load<enter><enter>");
     assert!(screen.effects.is_empty() && screen.state.drill.is_none());
+    assert!(screen.shows(&["The drill was not started"]), "{}", screen.text());
 }
 
 #[test]
@@ -131,15 +134,24 @@ fn attached_drill_requires_arming_and_confirmation() {
             session.hosting = Hosting::Attached;
             session.mode = mode;
             session.max_access = Access::Chaos;
+            session.chaos = true;
         })
     };
     // These keys start the `isolate-leader` drill.
     let keys = "Djjj<enter><enter>";
     let mut watching = Screen::new(120, 40, view(SessionMode::Observe));
     watching.keys(keys);
-    assert!(watching.effects.is_empty() && watching.shows(&[":arm drill 15m REASON"]), "{}", watching.text());
+    assert!(
+        watching.effects.is_empty() && watching.shows(&["run the drill: isolate the leader"]),
+        "{}",
+        watching.text()
+    );
+    watching.keys("so long, quorum<enter>");
+    assert!(matches!(&watching.take_requests()[..], [Operation::Arm { reason, .. }] if reason == "so long, quorum"));
     let armed =
         SessionMode::Armed { access: Access::Chaos, remaining: Duration::from_mins(1), reason: "practice".into() };
+    watching.view(view(armed.clone()));
+    assert!(watching.shows(&["type n3 to do it"]), "{}", watching.text());
     let mut screen = Screen::new(120, 40, view(armed));
     screen.tick(1_000);
     screen.keys(keys);
@@ -147,7 +159,7 @@ fn attached_drill_requires_arming_and_confirmation() {
     assert!(matches!(screen.state.mode, InputMode::Dialog(_)), "{:?}", screen.state.mode);
     screen.tick(2_000);
     screen.keys("n3<enter>");
-    let wanted = DrillRequest { name: "isolate-leader", ..drill_request(false, true) };
+    let wanted = drill_request("isolate-leader", false, true);
     assert_eq!(screen.effects, [Effect::StartDrill(wanted)], "{}", screen.text());
 }
 
@@ -191,6 +203,36 @@ fn production_drill_always_requires_cluster_name() {
     assert!(screen.effects.is_empty() && screen.shows(&["type prod-eu"]), "{}", screen.text());
     screen.tick(2_000);
     screen.keys("prod-eu<enter>");
-    let wanted = DrillRequest { name: "isolate-follower", ..drill_request(false, true) };
+    let wanted = drill_request("isolate-follower", false, true);
     assert_eq!(screen.effects, [Effect::StartDrill(wanted)], "{}", screen.text());
+}
+
+/// Returns a dashboard on an armed cluster that shows the plan of a drill with these lines.
+fn plan_of_own(lines: &str) -> Screen {
+    let text = format!("[drill]\nname = 'mine'\nhypothesis = 'it holds'\n{lines}");
+    let drill = file::parse(&text).expect("the drill should parse");
+    let mut screen = Screen::new(120, 40, views::drill());
+    screen.state.panels.own_drills.drills.push(ListedDrill { name: "mine.toml".into(), drill: drill.into() });
+    screen.tick(1_000);
+    assert!(screen.keys("D").shows(&["mine.toml", "it holds"]), "{}", screen.text());
+    screen.keys("<enter>");
+    screen
+}
+
+const SLOW_FOLLOWER: &str = "[[step]]\nfault = 'delay follower 10ms'\nttl = '3s'\nexpect = ['elections == 0']\n";
+
+#[test]
+fn commands_of_a_file_are_shown_before_they_run() {
+    let screen = plan_of_own(&format!("[probe.app]\nrun = \"touch 'a b'\"\n{SLOW_FOLLOWER}"));
+    assert!(screen.effects.is_empty() && screen.shows(&["runs here", "touch 'a b'"]), "{}", screen.text());
+}
+
+#[test]
+fn drill_that_changes_the_members_needs_the_name_of_the_cluster() {
+    let mut screen = plan_of_own(&format!("{SLOW_FOLLOWER}meanwhile = 'member remove follower2'\n"));
+    screen.keys("<enter>");
+    assert!(screen.effects.is_empty() && screen.shows(&["type prod-eu"]), "{}", screen.text());
+    screen.tick(2_000);
+    screen.keys("prod-eu<enter>");
+    assert!(matches!(&screen.effects[..], [Effect::StartDrill(request)] if request.confirmed), "{}", screen.text());
 }

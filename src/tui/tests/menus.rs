@@ -106,7 +106,7 @@ fn drill_search_runs_matching_drill() {
     let mut screen = console();
     assert_eq!(screen.keys("D/nonsense<enter><enter><enter>").effects, []);
     screen.keys("<esc>/isolate-fol<enter><enter><enter>");
-    assert!(matches!(screen.effects[..], [Effect::StartDrill(wish)] if wish.name == "isolate-follower"));
+    assert!(matches!(&screen.effects[..], [Effect::StartDrill(wish)] if wish.listed.name == "isolate-follower"));
 }
 
 #[test]

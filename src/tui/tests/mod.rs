@@ -14,6 +14,7 @@ mod lecture;
 mod members;
 mod menus;
 mod mouse;
+mod on_call;
 mod order;
 mod pages;
 mod past;

@@ -93,8 +93,8 @@ fn chosen_columns_appear_in_given_order() {
         line.split_whitespace().skip(2).collect::<Vec<_>>().join("-").replace("-per-s", "").replace("timeout", "timer")
     };
     assert_eq!(heading(80, &["lag", "sync-p99", "term"]), "lag-sync-p99-term");
-    // The `database` and `reads` columns exist only for external engines.
-    let [all @ .., "database", "reads"] = filters::COLUMNS else { panic!("the columns have changed") };
+    // The `database` and `reads` columns exist only for external engines, and `pid` for own processes.
+    let [all @ .., "database", "reads", "pid"] = filters::COLUMNS else { panic!("the columns have changed") };
     assert_eq!(heading(300, &all), all.join("-"));
     assert_eq!(heading(300, &[]), all.join("-").replace("data-", ""), "no column lacks a name");
     assert!(all.join("-").starts_with(&heading(80, &all)), "the last ones are left out first");

@@ -75,7 +75,7 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     dialog::refresh_forecast(state);
     let known = &state.events.journal;
     let reported = &state.view.history.journals;
-    if !Arc::ptr_eq(known, reported) && known != reported {
+    if !Arc::ptr_eq(known, reported) && known.events != reported.events {
         load_journal_events(state);
     }
 }

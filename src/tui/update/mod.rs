@@ -18,7 +18,7 @@ use super::elements::{Detail, Toast, Tone};
 use super::event::{Key, KeyCode, UiEvent};
 use super::keymap::KeyMatch;
 use super::pane_needs::HeldNeeds;
-use super::panels::dialog::{self, Dialog, Question, RefusedKey};
+use super::panels::dialog::{self, AfterArming, Dialog, Question};
 use super::panels::drills::{self, stop_all};
 use super::panels::menu::{self, Menu};
 use super::panels::presentation::{self, active_show};
@@ -125,7 +125,7 @@ pub(crate) fn key_context(mode: &InputMode) -> Context {
         InputMode::Drills(_) => Context::Drills,
         InputMode::Help(_) | InputMode::Groups(_) | InputMode::Detail { .. } => Context::Overlay,
         InputMode::Dialog(Dialog::Pick(_) | Dialog::Preview(_)) => Context::Choice,
-        InputMode::Dialog(Dialog::Arm(_) | Dialog::Confirm(_)) => Context::Form,
+        InputMode::Dialog(Dialog::Arm(_) | Dialog::Confirm(_) | Dialog::Refusal(_)) => Context::Form,
     }
 }
 
@@ -200,6 +200,14 @@ fn on_key(state: &mut State, key: Key) -> Vec<Effect> {
                     );
                 }
                 InputMode::Timeline(_) => return close_and_forward(state, key, Some(Topic::Outage)),
+                // The list and the plan invite typing, and a letter of the main screen could start a fault.
+                InputMode::Drills(_) if state.drill.is_none() => {
+                    toast(
+                        state,
+                        Tone::Warn,
+                        format!("{key} does nothing here: / searches, Enter goes on, Esc goes back"),
+                    );
+                }
                 InputMode::Drills(_) => return close_and_forward(state, key, None),
                 InputMode::Members(_) => {
                     let text =
@@ -226,7 +234,7 @@ pub(crate) fn perform(state: &mut State, action: Action, key: Key) -> Vec<Effect
         if let Some(access) = need.arming_level(state.session.capabilities(), &state.view.session)
             && matches!(action, Action::Browse(_))
         {
-            dialog::open_arm_for(state, access, RefusedKey { action, key, node: state.panels.nodes.selected() });
+            dialog::open_arm_for(state, access, AfterArming::Key { action, key, node: state.panels.nodes.selected() });
             return Vec::new();
         }
         let obstacle = need.arming_obstacle(state.session.capabilities(), &state.view.session);

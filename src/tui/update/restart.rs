@@ -93,7 +93,7 @@ struct Offer {
 }
 
 fn offer_for(state: &State, node: NodeId) -> Option<Offer> {
-    let (how, command) = match state.session.attachment().restart_commands.get(&node.to_string()) {
+    let (how, command) = match state.session.attachment().drills.hooks.restart_commands().get(&node.to_string()) {
         Some(command) => ("", command.clone()),
         // Nodes on the loopback address were usually started by hand, or with --keep.
         None if state.view.is_polled() || is_loopback(&state.view.node(node)?.connection.as_ref()?.address) => {

@@ -7,6 +7,7 @@ use crate::insight::{self, Presence};
 use crate::model::{ClusterView, ConnectFailure, FollowerProgress, Hosting, NodeView, RunState};
 use crate::raft::{Index, NodeId, Role};
 use crate::tui::glyphs::Glyphs;
+use crate::tui::operator_layout;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
 use crate::util::units::{percent, seconds};
@@ -20,6 +21,8 @@ pub(crate) struct DrawContext<'a> {
     pub(crate) leader: Option<&'a NodeView>,
     /// The sides of the current partition. A connected cluster has a single group.
     pub(crate) groups: Vec<Vec<NodeId>>,
+    /// Empty in the demo, which shows what a node does while it is cut off.
+    cut_off: Vec<NodeId>,
 }
 
 impl<'a> DrawContext<'a> {
@@ -32,6 +35,7 @@ impl<'a> DrawContext<'a> {
             glyphs: state.glyphs(),
             leader: view.leader(),
             groups: insight::connected_groups(view),
+            cut_off: if operator_layout::applies(view) { insight::cut_off(view) } else { Vec::new() },
         }
     }
 
@@ -114,6 +118,7 @@ impl<'a> DrawContext<'a> {
             (RunState::Running, Some(Role::Leader)) if stale => ("EX-LEADER", Slot::Bad),
             (RunState::Running, _) if node.is_quarantined() => ("QUARANTINE", Slot::Quarantined),
             (RunState::Running, Some(Role::Leader)) => ("LEADER", Slot::Leader),
+            (RunState::Running, _) if self.cut_off.contains(&node.id) => ("cut off", Slot::Down),
             (RunState::Running, Some(Role::Follower)) if node.is_learner => {
                 let word = if short { "learn" } else { "learner" };
                 let text = self.caught_up(node).map_or_else(|| String::from("learner"), |has| format!("{word} {has}%"));
@@ -141,7 +146,8 @@ impl<'a> DrawContext<'a> {
                     || node.failure().is_some_and(|failure| failure.is_rejection() || failure == ConnectFailure::Route);
                 !is_console_at_fault && insight::presence(self.view, node) != Presence::Up
             }
-            RunState::Connecting | RunState::Starting | RunState::Running => false,
+            RunState::Running => self.cut_off.contains(&node.id),
+            RunState::Connecting | RunState::Starting => false,
         }
     }
 

@@ -176,11 +176,9 @@ async fn minimal_engine_health_is_unknown_until_commit_index_advances() {
     let step = Arc::new(AtomicU64::new(0));
     let session = minimal(&step).await;
     let Capabilities { clients, admin, crash, links, arm, .. } = session.capabilities;
-    assert!(
-        [clients, admin, crash, links, arm]
-            .iter()
-            .all(|can| matches!(can, Supported::No(why) if why.contains("cluster is read-only")))
-    );
+    let says = |can: &Supported, text| matches!(can, Supported::No(why) if why.contains(text));
+    assert!([clients, admin, arm].iter().all(|can| says(can, "cluster is read-only")));
+    assert!([crash, links].iter().all(|can| says(can, "a drill with hooks")));
 
     let view = view_when(&session, |_| true).await;
     assert!(

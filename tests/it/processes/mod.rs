@@ -48,6 +48,7 @@ mod netns;
 #[cfg(target_os = "linux")]
 mod nightly;
 mod node;
+mod on_call;
 mod outages;
 mod pods;
 #[cfg(target_os = "linux")]

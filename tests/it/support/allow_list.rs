@@ -18,6 +18,9 @@ const STARTUP_QUERIES: &str = "\x1b]11;?\x1b\\\x1b[?2026$p\x1b[H●○\x1b[6n\x1
 /// The start of the sequence that sets the clipboard, which is only sent with `--clipboard`.
 const CLIPBOARD_PREFIX: &[u8] = b"\x1b]52;c;";
 
+/// The start of the sequence that sets the title, which only an attached console sends.
+const TITLE_PREFIX: &[u8] = b"\x1b]2;";
+
 /// The terminal modes that the dashboard may switch: synchronized output, cursor visibility, the
 /// alternate screen, bracketed paste and mouse reporting.
 const MODES: [&str; 12] = [
@@ -43,6 +46,11 @@ pub struct AllowList {
     pub may_copy: bool,
     /// The text that was last copied to the clipboard, in base64.
     pub copied: Option<String>,
+    /// The titles that were set, in order.
+    pub titles: Vec<String>,
+    /// How many titles have been saved and not yet restored.
+    pub saved_titles: i32,
+    pub bells: usize,
     recent: Vec<u8>,
     violation: Option<String>,
 }
@@ -56,6 +64,9 @@ impl AllowList {
             frames: 0,
             may_copy: false,
             copied: None,
+            titles: Vec::new(),
+            saved_titles: 0,
+            bells: 0,
             recent: Vec::new(),
             violation: None,
         }
@@ -108,8 +119,24 @@ impl AllowList {
             let copied = String::from_utf8_lossy(copied).into_owned();
             return self.check_clipboard(&copied);
         }
+        if let Some(title) = self.pending.strip_prefix(TITLE_PREFIX).filter(|_| self.saved_titles > 0) {
+            let Some(title) = title.strip_suffix(b"\x1b\\") else { return Ok(false) };
+            let title = String::from_utf8_lossy(title).into_owned();
+            let is_text = title.chars().all(is_visible);
+            self.titles.push(title.clone());
+            return if is_text { Ok(true) } else { Err(format!("the title {title:?}")) };
+        }
         match self.pending.as_slice() {
             [0x1b] | [0x1b, b'['] => Ok(false),
+            pending if self.saved_titles > 0 && TITLE_PREFIX.starts_with(pending) => Ok(false),
+            pending @ (b"\x1b[22;2t" | b"\x1b[23;2t") => {
+                self.saved_titles += if pending == b"\x1b[22;2t" { 1 } else { -1 };
+                Ok(true)
+            }
+            [0x07] if self.saved_titles > 0 => {
+                self.bells += 1;
+                Ok(true)
+            }
             [0x1b, b']'] if !self.sent_queries => Ok(false),
             pending if self.may_copy && CLIPBOARD_PREFIX.starts_with(pending) => Ok(false),
             [0x1b, b'[', .., last] => self.check_sequence(*last),

@@ -167,6 +167,16 @@ impl Terminal {
         Some(String::from_utf8(bytes).expect("the output should be UTF-8"))
     }
 
+    /// Returns the title that the program has set, or `None` if the terminal has its own.
+    pub fn title(&self) -> Option<String> {
+        let allow_list = &self.parsers().allow_list;
+        if allow_list.saved_titles == 0 { None } else { allow_list.titles.last().cloned() }
+    }
+
+    pub fn bells(&self) -> usize {
+        self.parsers().allow_list.bells
+    }
+
     /// Returns the number of frames that were drawn with synchronized output.
     pub fn synchronized_frames(&self) -> usize {
         self.parsers().allow_list.frames

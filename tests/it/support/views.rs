@@ -475,6 +475,7 @@ pub fn stopped() -> ClusterView {
 fn reach(number: u64, age_us: u64) -> ConnectionInfo {
     ConnectionInfo {
         is_waiting: false,
+        process_id: None,
         indirect: raft_tui::model::IndirectEvidence::default(),
         peer_address: String::new(),
         pod: None,

@@ -7,6 +7,7 @@ use anyhow::Context as _;
 
 use super::{RunArguments, SNAPSHOT_ENTRIES, hooks};
 use crate::cli::commands::{self, SessionOptions};
+use crate::cli::connect::ClusterTarget;
 use crate::cli::connect::contexts::{AccessArg, ClusterContext};
 use crate::cli::connect::engine_args::parse_endpoints;
 use crate::cli::connect::route;
@@ -18,6 +19,7 @@ use crate::engine::native::{self, ProcessSpec, Spec};
 use crate::model::RunState;
 use crate::server::Timing;
 use crate::session::{Guard, Session};
+use crate::tui::attachment::DrillContext;
 use crate::util::text::sanitize_str;
 
 /// The one-way delay between simulated nodes, typical of a single data center.
@@ -127,20 +129,35 @@ async fn attach(drill: &Drill, arguments: &RunArguments) -> anyhow::Result<(Sess
             endpoints.connect.access = Some(AccessArg::Chaos);
         }
     }
-    let settings = DrillSettings {
-        environment: variables(&target.cluster, target.context.clone(), true),
-        is_production: target.cluster.production,
-        hooks,
-        lacks_store: target.engine().is_some_and(|engine| !engine.has_store()),
-        probes: target.cluster.probes()?,
-        operator: target.cluster.name.as_deref().map(sanitize_str),
-        connection_flags: target.connection_flags(),
-        context: target.context,
-        ..DrillSettings::default()
-    };
+    let settings = DrillSettings { hooks, probes: target.cluster.probes()?, ..settings_of(&target) };
     let needs = SessionOptions { follow_events: true, ..SessionOptions::default() };
     let (session, guard) = commands::connect(&endpoints, needed_access(drill, &settings), needs).await?;
     Ok((session, guard, settings))
+}
+
+/// Returns the settings that depend on a running cluster, apart from its hooks and probes.
+fn settings_of(target: &ClusterTarget) -> DrillSettings {
+    DrillSettings {
+        environment: variables(&target.cluster, target.context.clone(), true),
+        is_production: target.cluster.production,
+        lacks_store: target.engine().is_some_and(|engine| !engine.has_store()),
+        operator: target.cluster.name.as_deref().map(sanitize_str),
+        connection_flags: target.connection_flags(),
+        context: target.context.clone(),
+        ..DrillSettings::default()
+    }
+}
+
+/// Returns what a dashboard needs to run drills as this command does.
+pub(crate) fn dashboard_settings(target: &ClusterTarget) -> DrillContext {
+    let mut context = DrillContext { settings: settings_of(target), ..DrillContext::default() };
+    let mut read = || -> anyhow::Result<()> {
+        context.hooks = hooks::of_target(target)?;
+        context.settings.probes = target.cluster.probes()?;
+        Ok(())
+    };
+    context.error = read().err().map(|error| error.to_string());
+    context
 }
 
 /// Returns the environment variables that point `raft-tui` and the engine's client at this cluster.

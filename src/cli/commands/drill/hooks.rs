@@ -32,34 +32,34 @@ pub(super) fn of_context(cluster: &ClusterContext) -> Hooks {
     Hooks { commands: cluster.hooks.clone(), members: cluster.members.clone(), ..Hooks::default() }
 }
 
-/// Returns the context's hooks. Fails if the drill needs them and the user has not allowed them.
-pub(super) fn allowed(target: &ClusterTarget, drill: &Drill, arguments: &RunArguments) -> anyhow::Result<Hooks> {
+/// Returns the hooks of a target's context, with the file that records their faults.
+pub(super) fn of_target(target: &ClusterTarget) -> anyhow::Result<Hooks> {
     let Some(context) = target.context.as_ref().filter(|_| !target.cluster.hooks.is_empty()) else {
         return Ok(Hooks::default());
     };
-    let hooks = Hooks {
-        journal: journal(context)?,
-        undo_command: format!("{} drill undo --context {context}", program()),
-        is_armed: target.cluster.access == Some(AccessArg::Chaos) && arguments.arm != super::DEFAULT_REASON,
-        ..of_context(&target.cluster)
-    };
-    let message = match HookLease::from_journal(&hooks.journal).map_err(NotAllowed)? {
-        Some(HookLease { call, .. }) => format!(
-            "an earlier drill did not confirm that `{}` was undone. `{}` runs `{}`",
-            sanitize_str(&call.fault),
-            hooks.undo_command,
-            hooks::print(&call.undo)
-        ),
-        None if !uses_hooks(drill, &hooks) => return Ok(hooks),
-        // Hooks act on the context's cluster. If `--endpoints` were allowed, the drill could watch
-        // one cluster while its hooks break another.
-        None if !arguments.endpoints.endpoints.is_empty() => {
-            "hooks apply only to their context's endpoints: omit --endpoints".to_owned()
-        }
-        None if hooks.is_armed || arguments.dry_run => return Ok(hooks),
-        None => format!("running the hooks of context {context} requires --access chaos and --arm REASON"),
-    };
-    Err(NotAllowed(message).into())
+    let undo_command = format!("{} drill undo --context {context}", program());
+    Ok(Hooks { journal: journal(context)?, undo_command, ..of_context(&target.cluster) })
+}
+
+/// Returns the context's hooks. Fails if the drill needs them and the user has not allowed them.
+pub(super) fn allowed(target: &ClusterTarget, drill: &Drill, arguments: &RunArguments) -> anyhow::Result<Hooks> {
+    let is_armed = target.cluster.access == Some(AccessArg::Chaos) && arguments.arm != super::DEFAULT_REASON;
+    let hooks = Hooks { is_armed, ..of_target(target)? };
+    hooks.check_no_leftover().map_err(NotAllowed)?;
+    if !uses_hooks(drill, &hooks) {
+        return Ok(hooks);
+    }
+    // Hooks act on the context's cluster. If `--endpoints` were allowed, the drill could watch
+    // one cluster while its hooks break another.
+    if !arguments.endpoints.endpoints.is_empty() {
+        return Err(NotAllowed("hooks apply only to their context's endpoints: omit --endpoints".to_owned()).into());
+    }
+    if !is_armed && !arguments.dry_run {
+        let context = target.context.as_deref().unwrap_or_default();
+        let message = format!("running the hooks of context {context} requires --access chaos and --arm REASON");
+        return Err(NotAllowed(message).into());
+    }
+    Ok(hooks)
 }
 
 /// Returns the commands that the context has now for a recorded fault, if its `undo` has changed.

@@ -29,6 +29,7 @@ use crate::util::input;
 use crate::util::settings::describe_toml_error;
 use crate::util::text::{nearest, sanitize_str, shell_path, shell_word};
 use crate::util::units::exact_duration;
+pub(crate) use cluster::dashboard_settings;
 #[cfg(test)]
 pub(crate) use cluster::{simulated, spec};
 use elections::ElectionsArguments;
@@ -260,7 +261,7 @@ fn not_found(message: String) -> anyhow::Error {
     GrammarError { message, offset: 0 }.into()
 }
 
-fn read(path: &Path) -> anyhow::Result<Drill> {
+pub(crate) fn read(path: &Path) -> anyhow::Result<Drill> {
     Ok(parse(path, &read_drill_text(path)?)?)
 }
 

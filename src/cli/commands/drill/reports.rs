@@ -39,7 +39,7 @@ pub(super) fn create_directory(path: &Path) -> io::Result<()> {
 pub(crate) fn save_report(suite: &SuiteReport) -> Result<PathBuf, String> {
     let at = suite.drills.first().and_then(|drill| drill.at.clone()).unwrap_or_default();
     let digits: String = at.chars().filter(char::is_ascii_digit).take(14).collect();
-    let dir = durable::temp_dir().join(format!("raft-tui-drill-{}-{digits}", suite.name));
+    let dir = durable::temp_dir().join(format!("raft-tui-drill-{}-{digits}", super::suite::file_stem(&suite.name)));
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(&dir);
     let written = made.context("creating the directory").and_then(|()| write_files(&dir, suite));
     written.map(|()| dir).map_err(|error| format!("the report could not be written: {error:#}"))

@@ -94,13 +94,13 @@ pub(super) fn run_all(
     let reports = if arguments.simulated { in_virtual_time(running)? } else { runtime.block_on(running) };
     runtime.shutdown_timeout(crate::cli::shutdown::RUNTIME_SHUTDOWN_TIMEOUT);
     let (reports, not_run) = reports?;
-    let suite = planned.report(reports, not_run);
+    let suite = SuiteReport { is_cut_short: end.is_requested(), ..planned.report(reports, not_run) };
     match arguments.output.output {
         Output::Table if suite.drills.len() + suite.not_run.len() > 1 => {
             if arguments.repeat > 1 {
                 writeln!(out, "{}", text::repeats(&suite))?;
             }
-            writeln!(out, "{}", text::score(&suite))?;
+            writeln!(out, "{}", text::summary(&suite))?;
         }
         Output::Table => {}
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&suite)?)?,
@@ -144,6 +144,7 @@ async fn run_each(
         writeln!(err, "{}: {about}", drill.name)?;
         let save = |partial: DrillReport| {
             let report = suite.report([&reports[..], &[partial]].concat(), names_from(reports.len() + 1));
+            let report = SuiteReport { is_cut_short: true, ..report };
             // Errors are ignored for partial reports. Writing the final report will surface them.
             let _ = arguments.report.as_ref().map(|directory| write_files(directory, &report));
         };
@@ -206,7 +207,7 @@ fn recording_name(drill: &Drill, earlier: &[DrillReport]) -> String {
 }
 
 /// Keeps the letters and digits of a name. The result is short enough for a file, and cannot be taken for a flag.
-fn file_stem(name: &str) -> String {
+pub(super) fn file_stem(name: &str) -> String {
     let stem = name.replace(|c: char| !c.is_alphanumeric(), "-");
     let stem = stem.trim_start_matches('-');
     if stem.is_empty() { "drill".to_owned() } else { stem.split_at(stem.floor_char_boundary(200)).0.to_owned() }

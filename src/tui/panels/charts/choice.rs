@@ -1,14 +1,10 @@
 //! Chooses the charts, and gives each its rows.
 
 use super::series::{Plot, Window};
-use crate::insight::Resource;
 use crate::insight::trends::Metric;
 
-/// The most charts on the main screen.
-pub(super) const CHARTS_MAX: usize = 3;
-
 /// The fewest rows of a chart, without its title.
-const ROWS_MIN: usize = 3;
+const ROWS_MIN: usize = 2;
 
 /// The most rows of one lane.
 const LANE_ROWS_MAX: usize = 4;
@@ -16,45 +12,36 @@ const LANE_ROWS_MAX: usize = 4;
 /// The most lanes of a chart that shares the pane with others.
 const SHARED_LANES_MAX: usize = 5;
 
-/// The measures of how long requests take. The first one that the cluster has is charted.
-const REQUEST_TIMES: [Metric; 5] =
-    [Metric::RequestTime, Metric::WriteTime, Metric::CommitTime, Metric::ReadTime, Metric::ResponseTime];
+/// The measures of how long another engine's requests take. The first one that it has is its latency.
+const REQUEST_TIMES: [Metric; 4] = [Metric::RequestTime, Metric::CommitTime, Metric::ReadTime, Metric::ResponseTime];
 
-/// Returns the metrics that show trouble with a resource.
-const fn metrics_of(resource: Resource) -> &'static [Metric] {
-    match resource {
-        Resource::Disk => &[Metric::Sync, Metric::DiskWrite],
-        Resource::Network => &[Metric::RoundTrip, Metric::LeaderContact],
-        Resource::Space => &[Metric::Database],
-        Resource::Clients => &[Metric::Commits],
-        Resource::Process => &[Metric::ResponseTime],
-        Resource::Configuration => &[],
-    }
+/// Returns the charts of the main screen, which are the same whatever happens: the writes with their
+/// latency, and the lag. With `has_groups`, the lag is that of the cluster's Raft groups.
+pub(super) fn main(window: &Window<'_>, has_groups: bool) -> Vec<Plot> {
+    let latency = if window.view.is_polled() {
+        REQUEST_TIMES.into_iter().find(|metric| window.has(*metric)).unwrap_or(Metric::ResponseTime)
+    } else {
+        Metric::WriteTime
+    };
+    let of_groups = |metric| if has_groups { Plot::of_groups(window, metric) } else { None };
+    let mut writes = of_groups(Metric::Commits).unwrap_or_else(|| Plot::of_cluster(window, "writes", Metric::Commits));
+    writes.lanes_max = ROWS_MIN;
+    let lag = of_groups(Metric::Lag).unwrap_or_else(|| Plot::of_members(window, Metric::Lag));
+    vec![writes, Plot::of_cluster(window, "latency", latency), lag]
 }
 
-/// Returns all charts, the most important first: that of the resource at fault, the time of
-/// requests, those with high values, and then the others. With `has_groups`, commits and lag are
-/// those of the cluster's Raft groups.
-pub(super) fn rank(window: &Window<'_>, at_fault: Option<Resource>, has_groups: bool) -> Vec<Plot> {
-    let first_known = |metrics: &[Metric]| metrics.iter().copied().find(|metric| window.has(*metric));
-    let suspect = at_fault.and_then(|resource| first_known(metrics_of(resource)));
-    let requests = first_known(&REQUEST_TIMES).filter(|metric| Some(*metric) != suspect);
-    let plot = |metric: Metric| match metric {
-        Metric::Commits | Metric::Lag if has_groups => Plot::of_groups(window, metric),
-        _ => Plot::of_members(window, metric),
-    };
-    let others = Metric::ALL.into_iter().filter(|metric| Some(*metric) != suspect && !REQUEST_TIMES.contains(metric));
-    let mut others: Vec<_> = others.filter_map(plot).collect();
-    others.sort_by_key(|plot| !plot.is_notable);
-    let mut first = suspect.and_then(plot);
-    // A cut link leaves the round trips as they were, and shows as lag instead.
-    if let (Some(first), Some(other)) = (&mut first, others.first_mut())
-        && !first.is_notable
-        && other.is_notable
-    {
-        std::mem::swap(first, other);
+/// Returns a chart for everything that is measured, those with high values first.
+pub(super) fn all(window: &Window<'_>, has_groups: bool) -> Vec<Plot> {
+    let mut plots = Vec::new();
+    for metric in Metric::ALL {
+        if has_groups && matches!(metric, Metric::Commits | Metric::Lag) {
+            plots.extend(Plot::of_groups(window, metric));
+        } else if window.has(metric) {
+            plots.push(Plot::of_members(window, metric));
+        }
     }
-    first.into_iter().chain(requests.and_then(plot)).chain(others).collect()
+    plots.sort_by_key(|plot| !plot.is_notable);
+    plots
 }
 
 /// A chart with the rows that it was given.
@@ -79,16 +66,12 @@ impl Placed {
     }
 }
 
-/// Fits the first charts into `rows`. A third chart is added only if the earlier ones
-/// keep two rows per lane, unless `wants_all` is set.
-pub(super) fn place(plots: Vec<Plot>, rows: usize, wants_all: bool) -> Vec<Placed> {
+/// Fits the first charts into `rows`. The first one may take them all.
+pub(super) fn place(plots: Vec<Plot>, rows: usize) -> Vec<Placed> {
     let mut placed: Vec<Placed> = Vec::new();
     let mut free = rows;
-    for plot in plots.into_iter().take(if wants_all { usize::MAX } else { CHARTS_MAX }) {
-        if placed.len() == 2 && !wants_all {
-            grow(&mut placed, &mut free, 2);
-        }
-        let lanes_max = if wants_all && placed.is_empty() { rows } else { SHARED_LANES_MAX };
+    for plot in plots {
+        let lanes_max = plot.lanes_max.min(if placed.is_empty() { rows } else { SHARED_LANES_MAX });
         let next = Placed::new(plot, lanes_max.min(free.saturating_sub(1).max(ROWS_MIN)));
         if next.rows() > free {
             break;

@@ -1,4 +1,4 @@
-//! The charts as one line, for when they are flat or there is no room for more.
+//! The charts as one line, for when there is no room for more.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -10,7 +10,7 @@ use crate::tui::widgets::text::{Span, spacer, span, spans_width};
 use crate::tui::widgets::writer::LineWriter;
 
 /// The width of each small chart.
-const COLUMNS: u16 = 6;
+const COLUMNS: u16 = 8;
 
 /// Draws as many of `plots` as fit, each with the highest value of any of its lanes.
 pub(super) fn draw(state: &State, theme: &Theme, window: &Window<'_>, plots: &[Plot], area: Rect, buf: &mut Buffer) {

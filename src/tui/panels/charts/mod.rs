@@ -15,10 +15,10 @@ use ratatui::style::Style;
 
 use self::choice::Placed;
 use self::series::{Lane, Plot, Window};
-use super::{health, nodes};
+use super::nodes;
 use crate::insight::group_list::GroupList;
 use crate::insight::group_trends::GroupTrends;
-use crate::insight::trends::{TrendSample, Trends};
+use crate::insight::trends::Trends;
 use crate::model::ClusterView;
 use crate::raft::{NodeId, Term};
 use crate::tui::action::BrowseAction;
@@ -43,8 +43,8 @@ const SPANS: [ClusterDuration; 4] = [
     ClusterDuration::from_secs(60 * 60),
 ];
 
-/// Charts with fewer samples than this have just begun.
-const BEGINNING: ClusterDuration = ClusterDuration::from_secs(10);
+/// The height of the smallest chart, with the leaders and the axis.
+const ONE_CHART: u16 = 6;
 
 /// The colors of the lanes. Red and yellow are left for problems.
 const LANE_SLOTS: [Slot; 5] = [Slot::Info, Slot::Candidate, Slot::Ok, Slot::Leader, Slot::Hint];
@@ -114,25 +114,6 @@ fn window(state: &State) -> Window<'_> {
     }
 }
 
-fn ranked_plots(state: &State, window: &Window<'_>) -> Vec<Plot> {
-    let at_fault = health::findings(state, &state.view).into_iter().find_map(|finding| finding.resource);
-    choice::rank(window, at_fault, state.panels.charts.groups.has_survey())
-}
-
-/// Returns whether the charts deserve more than one line: they have run for a while, and a value is high
-/// or has moved, or the leader has changed.
-pub(crate) fn show_something(state: &State) -> bool {
-    let window = window(state);
-    let Some(first) = window.samples.first() else { return false };
-    if window.view.now < first.at + BEGINNING {
-        return false;
-    }
-    let leader = |sample: &TrendSample| sample.leader.map(|(id, _)| id);
-    let has_other_leader = window.samples.iter().any(|sample| leader(sample) != leader(first));
-    let plots = ranked_plots(state, &window);
-    has_other_leader || plots.iter().take(choice::CHARTS_MAX).any(|plot| plot.is_notable || plot.has_moved())
-}
-
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     if areas.charts.is_empty() {
         return;
@@ -141,22 +122,19 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let span = window.span;
     let title = format!("Last {} min", span / MINUTE);
     let inner = inset(areas.inner(areas.charts));
-    let is_tall = inner.height >= CHARTS_MIN;
+    let is_tall = inner.height >= CHARTS_MIN || (inner.height >= ONE_CHART && state.layout.focus() == Pane::Charts);
     let note =
         if is_tall { legend(state, theme, areas.charts.width.saturating_sub(width(&title) + 8)) } else { Vec::new() };
     let focused = state.layout.focus() == Pane::Charts;
     draw_frame(state, theme, areas.charts, buf, &PaneFrame { title: &title, note: &note, focused, boxed: areas.boxed });
 
-    let plots = ranked_plots(state, &window);
-    if plots.is_empty() {
-        LineWriter::new(buf, inner, 0, state).write("no measurements yet", theme.style(Slot::Muted));
-        return;
-    }
+    let choose = if state.layout.is_zoomed() { choice::all } else { choice::main };
+    let plots = choose(&window, state.panels.charts.groups.has_survey());
     if !is_tall {
         return line::draw(state, theme, &window, &plots, inner, buf);
     }
     let [body, leaders, axis] = split_rows(inner, [Fill(1), Length(1), Length(1)]);
-    let placed = choice::place(plots, usize::from(body.height), state.layout.is_zoomed());
+    let placed = choice::place(plots, usize::from(body.height));
     let names = placed.iter().flat_map(|one| &one.plot.lanes).map(|lane| width(&lane.name));
     let name_width = names.fold(width("leader"), u16::max).min(body.width / 4) + 1;
     let columns = [Length(name_width), Fill(1), Length(VALUE_WIDTH.min(body.width / 4))];

@@ -111,16 +111,32 @@ pub(super) struct Plot {
     pub(super) lanes: Vec<Lane>,
     /// The value at the top edge of each lane. The bottom edge is zero.
     pub(super) top: f64,
-    /// Whether the values are high enough to show this chart instead of an ordinary one.
+    /// Whether the values are high enough to show this chart before an ordinary one.
     pub(super) is_notable: bool,
+    pub(super) lanes_max: usize,
 }
 
 impl Plot {
-    /// Returns `None` if no member has a value in the window.
-    pub(super) fn of_members(window: &Window<'_>, metric: Metric) -> Option<Self> {
-        if !window.has(metric) {
-            return None;
+    /// Charts the highest value of any member, in one lane with the given name.
+    pub(super) fn of_cluster(window: &Window<'_>, name: &str, metric: Metric) -> Self {
+        let mut highest = Lane { name: name.to_owned(), member: None, current: None, quota: None, points: Vec::new() };
+        for node in &window.view.nodes {
+            let mut lane = Lane::of_member(window, node, metric);
+            // A follower that catches up commits many old entries at once.
+            if metric == Metric::Commits {
+                let sample_at = |at| window.samples[window.samples.partition_point(|sample| sample.at < at)];
+                lane.points.retain(|point| sample_at(point.from).leader.is_none_or(|(leader, _)| leader == node.id));
+                if window.view.leader().is_some_and(|leader| leader.id != node.id) {
+                    lane.current = None;
+                }
+            }
+            highest.current = [highest.current, lane.current].into_iter().flatten().reduce(f64::max);
+            highest.points.extend(lane.points);
         }
+        Self::new(metric.label(), metric, vec![highest])
+    }
+
+    pub(super) fn of_members(window: &Window<'_>, metric: Metric) -> Self {
         let mut lanes = Vec::new();
         for node in &window.members {
             let lane = Lane::of_member(window, node, metric);
@@ -129,7 +145,7 @@ impl Plot {
                 lanes.push(lane);
             }
         }
-        Some(Self::new(metric.label(), metric, lanes))
+        Self::new(metric.label(), metric, lanes)
     }
 
     /// Charts the commits or the lag of the Raft groups. Returns `None` before the second survey.
@@ -165,15 +181,7 @@ impl Plot {
             Metric::Database => quota.is_some_and(|quota| peak > quota / 2.0),
             _ => peak > 5.0 * smallest,
         };
-        Self { title, unit, lanes, top, is_notable }
-    }
-
-    /// Returns whether some lane has moved by more than half of the chart's height.
-    pub(super) fn has_moved(&self) -> bool {
-        self.lanes.iter().any(|lane| {
-            let peak = lane.peak();
-            lane.points.iter().any(|point| peak - point.value > self.top / 2.0)
-        })
+        Self { title, unit, lanes, top, is_notable, lanes_max: usize::MAX }
     }
 
     /// Drops all but `count` lanes, which keep their order. Of members, those with the highest values

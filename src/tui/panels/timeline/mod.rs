@@ -14,7 +14,7 @@ use ratatui::layout::Rect;
 use super::events;
 use crate::insight;
 use crate::model::EarlierEvent;
-use crate::model::{ClusterEventKind, TimelineSample, VerdictKind};
+use crate::model::{ClusterEventKind, Hosting, TimelineSample, VerdictKind};
 use crate::raft::{EventKind, NodeId, Term};
 use crate::tui::action::TimelineAction;
 use crate::tui::effect::Effect;
@@ -30,8 +30,8 @@ use crate::tui::widgets::frame::{draw_popup, inset};
 use crate::tui::widgets::text::{Span, span, tone_style, truncate_at_word, width};
 use crate::tui::widgets::writer::LineWriter;
 use crate::util::text::{safe, utc};
-use crate::util::time::{ClusterDuration, ClusterTime};
-use crate::util::units::{age, clock, duration, exact_duration, or_dash, rate};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
+use crate::util::units::{age, duration, exact_duration, or_dash, rate};
 
 /// The zoom levels, each as a duration in microseconds and a label.
 const SPANS: [(u64, &str); 6] = [
@@ -156,7 +156,7 @@ fn mark(state: &mut State) {
     let when = if at_us < 0 {
         String::from("before attaching")
     } else {
-        clock(ClusterTime::from_micros(at_us.cast_unsigned()))
+        state.time_of(ClusterTime::from_micros(at_us.cast_unsigned()))
     };
     toast(state, Tone::Info, format!("marked: {when}"));
 }
@@ -487,7 +487,15 @@ impl Lanes<'_> {
         notes
     }
 
-    /// Draws the time axis, labeled relative to the present.
+    fn unix_time(&self, at_us: i64) -> Option<UnixTime> {
+        let view = &self.state.view;
+        match u64::try_from(at_us) {
+            Ok(at_us) => view.unix_time_at(ClusterTime::from_micros(at_us)),
+            Err(_) => view.unix_time_at(ClusterTime::ZERO)?.checked_sub(Duration::from_micros(at_us.unsigned_abs())),
+        }
+    }
+
+    /// Draws the time axis: with the time of day if attached, and else relative to the present.
     fn axis(&self, content_area: Rect, buf: &mut Buffer) {
         let muted = self.theme.style(Slot::Muted);
         let now_us = self.state.view.now.as_signed_micros();
@@ -497,6 +505,10 @@ impl Lanes<'_> {
             let ago_us = (now_us - at_us).max(0).cast_unsigned();
             let text = if ago_us < 1_000 {
                 String::from("now")
+            } else if self.state.view.session.hosting == Hosting::Attached
+                && let Some(at) = self.unix_time(at_us)
+            {
+                self.state.time_of_day(at)
             } else if ago_us < 10_000_000 && !ago_us.is_multiple_of(1_000_000) {
                 format!("-{}", age(ago_us))
             } else {
@@ -513,18 +525,11 @@ impl Lanes<'_> {
         let muted = self.theme.style(Slot::Muted);
         let text = self.theme.style(Slot::Text);
         let when = match u64::try_from(at_us) {
-            Ok(at_us) => clock(ClusterTime::from_micros(at_us)),
+            Ok(at_us) => self.state.time_of(ClusterTime::from_micros(at_us)),
             Err(_) => format!("{} before attaching", duration(at_us.unsigned_abs())),
         };
         let now_us = self.state.view.now.as_signed_micros();
-        let unix_time = match u64::try_from(at_us) {
-            Ok(at_us) => self.state.view.unix_time_at(ClusterTime::from_micros(at_us)),
-            Err(_) => self
-                .state
-                .view
-                .unix_time_at(ClusterTime::ZERO)
-                .map(|began| began.saturating_sub(Duration::from_micros(at_us.unsigned_abs()))),
-        };
+        let unix_time = self.unix_time(at_us);
         let mut line: Vec<Span> =
             vec![span(if is_now { String::from("now") } else { when }, self.theme.style(Slot::Key))];
         line.extend(unix_time.map(|at| span(format!("  {}", utc(at.since_start())), muted)));

@@ -1,5 +1,7 @@
 //! The drills panel: the list of drills, a drill's plan, its progress and its report.
 
+mod start;
+
 use std::sync::Arc;
 
 use ratatui::buffer::Buffer;
@@ -7,18 +9,14 @@ use ratatui::layout::Rect;
 use ratatui::style::Style;
 use ratatui::widgets::Widget;
 
-use super::dialog::{self, Dialog};
-use crate::drill::fault::StepFault;
-use crate::drill::file::{self, Step};
+pub use self::start::DrillRequest;
+use self::start::{FaultPreview, NEEDS_REAL_TIME, lacks_real_time, preview};
+pub(crate) use self::start::{request, start};
 use crate::drill::progress::DrillProgress;
 use crate::drill::watch::{ConditionStatus, LiveCondition};
-use crate::drill::{Drill, DrillVerdict, catalog, names};
-use crate::insight;
-use crate::model::grammar::Grammar;
-use crate::model::impact::{self, Impact};
-use crate::model::{Access, Capabilities, ClusterView, Hosting, Operation, Pace, SessionMode, Supported, policy};
+use crate::drill::{Drill, DrillVerdict, catalog, file};
+use crate::model::{Operation, policy};
 use crate::tui::action::DrillsAction;
-use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
 use crate::tui::filters::matches_filter;
@@ -27,9 +25,9 @@ use crate::tui::state::{InputMode, State};
 use crate::tui::theme::{Slot, Theme};
 use crate::tui::update::{send, toast, warn};
 use crate::tui::widgets::frame::{draw_popup, inset};
-use crate::tui::widgets::text::{Span, span, wrap, wrap_lines};
+use crate::tui::widgets::text::{Span, padded, span, truncate, wrap, wrap_lines};
 use crate::tui::widgets::{ListView, TextView, labeled_lines};
-use crate::util::text::safe;
+use crate::util::text::{safe, shell_words};
 use crate::util::units::{duration, exact_duration};
 
 /// The maximum width of the panel.
@@ -39,13 +37,25 @@ const NAME_WIDTH: u16 = 18;
 /// The width of the label column.
 const LABEL_WIDTH: usize = 10;
 
-const NEEDS_REAL_TIME: &str = "to run drills on processes, restart with --pace real";
+/// A drill, and the name or path with which `raft-tui drill run` runs it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedDrill {
+    pub name: String,
+    pub drill: Arc<Drill>,
+}
+
+/// The user's own drill files.
+#[derive(Clone, Debug, Default)]
+pub struct OwnDrills {
+    pub drills: Vec<ListedDrill>,
+    /// What is wrong with each file that is meant to be a drill, but cannot be read.
+    pub errors: Vec<String>,
+}
 
 /// The state of the open drills panel.
 #[derive(Clone, Debug)]
 pub struct DrillsPanel {
-    /// The listed drills, each with the name that `raft-tui drill run` accepts.
-    pub all: Arc<Vec<(&'static str, Drill)>>,
+    pub all: Vec<ListedDrill>,
     pub selected: usize,
     /// Whether the plan of the selected drill is shown instead of the list.
     pub shows_plan: bool,
@@ -56,20 +66,17 @@ pub struct DrillsPanel {
 }
 
 impl DrillsPanel {
-    /// Lists all built-in drills.
-    pub(crate) fn listed() -> Self {
-        Self::matching("")
+    /// Lists the drills whose name or hypothesis contains every word of `words`, the user's own first.
+    pub(crate) fn matching(state: &State, words: &str) -> Self {
+        let mut all = state.panels.own_drills.drills.clone();
+        for (name, text) in catalog::DRILLS {
+            all.extend(file::parse(text).map(|drill| ListedDrill { name: (*name).to_owned(), drill: Arc::new(drill) }));
+        }
+        all.retain(|listed| matches_filter(words, &format!("{} {}", listed.name, listed.drill.hypothesis)));
+        Self { all, selected: 0, shows_plan: false, pauses: false, scroll: 0 }
     }
 
-    /// Lists the drills whose name or hypothesis contains every word of `words`.
-    pub(crate) fn matching(words: &str) -> Self {
-        let all = catalog::DRILLS.iter().filter_map(|(name, text)| Some((*name, file::parse(text).ok()?)));
-        let all = all.filter(|(name, drill)| matches_filter(words, &format!("{name} {}", drill.hypothesis)));
-        Self { all: Arc::new(all.collect()), selected: 0, shows_plan: false, pauses: false, scroll: 0 }
-    }
-
-    /// Returns the selected drill and its name.
-    fn selected_drill(&self) -> Option<&(&'static str, Drill)> {
+    fn selected_drill(&self) -> Option<&ListedDrill> {
         self.all.get(self.selected)
     }
 }
@@ -101,76 +108,19 @@ pub enum DrillUpdate {
     Ended(DrillResult),
 }
 
-/// A request to start a drill.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DrillRequest {
-    /// The drill's name in the catalog.
-    pub name: &'static str,
-    /// Whether the drill waits for Enter at each of its steps.
-    pub pauses: bool,
-    /// Whether the user has accepted that an attached cluster may lose its leader or majority.
-    pub confirmed: bool,
-}
-
-/// A drill's fault, resolved against the current state of the cluster.
-#[derive(Clone, Debug)]
-pub(crate) struct FaultPreview {
-    /// The fault's command line. Targets such as `leader` are replaced by node names.
-    pub text: String,
-    /// The parsed operation, or `None` if the fault is an overload or is invalid.
-    pub operation: Option<Operation>,
-    pub impact: Option<Impact>,
-    /// The forecast for the fault, if one can be made.
-    pub expected: Option<String>,
-    /// The reason why this cluster cannot run the fault, if any.
-    pub unsupported: Option<String>,
-}
-
-/// Previews the faults of `step` as if the step started now.
-pub(crate) fn preview(
-    view: &ClusterView,
-    capabilities: &Capabilities,
-    grammar: Grammar,
-    step: &Step,
-) -> Vec<FaultPreview> {
-    let roles = names::roles(view);
-    let new = names::new_member(view);
-    let one = |text: &String| {
-        let filled = names::resolve_roles(text, &roles, new).map_err(|reason| reason.0);
-        let fault = filled.and_then(|filled| StepFault::parse(&filled, grammar));
-        let nothing =
-            FaultPreview { text: text.clone(), operation: None, impact: None, expected: None, unsupported: None };
-        match fault {
-            Err(reason) => FaultPreview { unsupported: Some(reason), ..nothing },
-            Ok(StepFault::Overload(_)) => nothing,
-            Ok(StepFault::Operation(operation)) => {
-                let is_attached = view.session.hosting == Hosting::Attached && !view.is_polled();
-                let operation = if is_attached { impact::undoable(operation, step.ttl) } else { operation };
-                let undo = impact::undo_all(&operation);
-                let cannot = std::iter::once(&operation).chain(&undo).find_map(|one| {
-                    match policy::support_for(one, capabilities) {
-                        Supported::No(reason) => Some(reason.to_owned()),
-                        Supported::Yes => None,
-                    }
-                });
-                FaultPreview {
-                    text: command::line(grammar, &operation),
-                    impact: impact::estimate(view, &operation),
-                    // Omit the predicted durations. They depend on the drill's load, which has not
-                    // started yet.
-                    expected: insight::forecast(view, &operation).as_ref().map(insight::forecast_without_times),
-                    unsupported: cannot,
-                    operation: Some(operation),
-                }
-            }
-        }
-    };
-    step.faults.iter().map(one).collect()
-}
-
 /// Opens the drills panel, which shows the running drill or else the list.
 pub(crate) fn open(state: &mut State) {
-    state.mode = InputMode::Drills(DrillsPanel::listed());
+    state.mode = InputMode::Drills(DrillsPanel::matching(state, ""));
+}
+
+/// Opens the plan of the drill with this name or path, if it is in the list.
+pub(crate) fn open_plan(state: &mut State, name: &str) {
+    let mut drills = DrillsPanel::matching(state, "");
+    if let Some(position) = drills.all.iter().position(|listed| listed.name == name) {
+        drills.selected = position;
+        drills.shows_plan = true;
+    }
+    state.mode = InputMode::Drills(drills);
 }
 
 pub(crate) fn handle_action(state: &mut State, action: DrillsAction) -> Vec<Effect> {
@@ -214,67 +164,14 @@ fn on_enter(state: &mut State) -> Vec<Effect> {
             drills.shows_plan = drills.selected_drill().is_some();
             Vec::new()
         }
-        None => confirm_and_start(state),
+        None => match drills.selected_drill().cloned() {
+            Some(listed) => {
+                let pauses = drills.pauses;
+                request(state, DrillRequest { listed, pauses, confirmed: false })
+            }
+            None => Vec::new(),
+        },
     }
-}
-
-/// Whether the cluster is fixed at a pace at which a drill would be refused.
-fn lacks_real_time(state: &State) -> bool {
-    state.view.pace != Pace::REAL && state.view.session.hosting == Hosting::Processes
-}
-
-/// Starts the selected drill. Asks for confirmation in production, or if an attached cluster would
-/// lose its leader or majority.
-fn confirm_and_start(state: &mut State) -> Vec<Effect> {
-    let InputMode::Drills(drills) = &state.mode else { return Vec::new() };
-    let Some((name, drill)) = drills.selected_drill() else { return Vec::new() };
-    let request = DrillRequest { name, pauses: drills.pauses, confirmed: false };
-    if lacks_real_time(state) {
-        return warn(state, NEEDS_REAL_TIME);
-    }
-    if !matches!(state.view.session.mode, SessionMode::Owner) && !state.view.session.mode.allows(Access::Chaos) {
-        let obstacle = state.view.session.arm_error(Access::Chaos);
-        return warn(state, obstacle.as_deref().unwrap_or("not armed for drill: type :arm drill 15m REASON"));
-    }
-    let faults: Vec<_> = drill
-        .steps
-        .iter()
-        .flat_map(|step| preview(&state.view, &state.session.capabilities(), state.session.grammar(), step))
-        .collect();
-    if let Some(reason) = faults.iter().find_map(|fault| fault.unsupported.clone()) {
-        return warn(state, &format!("cannot run here: {reason}"));
-    }
-    let worst = faults
-        .into_iter()
-        .filter_map(|fault| fault.operation.zip(fault.impact))
-        .min_by_key(|(_, impact)| impact.is_mild());
-    match worst {
-        Some((operation, impact)) if state.session.attachment().is_production => {
-            dialog::open_confirm(state, operation, Impact { confirmation: safe(&state.view.name), ..impact });
-        }
-        None if state.session.attachment().is_production => {
-            return warn(
-                state,
-                "in production, run this drill with `raft-tui drill run`, which asks for the cluster's name",
-            );
-        }
-        Some((operation, _)) if dialog::confirm(state, &operation) => {}
-        _ => return start(state, request),
-    }
-    if let InputMode::Dialog(Dialog::Confirm(confirm)) = &mut state.mode {
-        confirm.drill = Some(DrillRequest { confirmed: true, ..request });
-    }
-    Vec::new()
-}
-
-pub(crate) fn start(state: &mut State, request: DrillRequest) -> Vec<Effect> {
-    let mut drills = DrillsPanel::listed();
-    drills.selected = drills.all.iter().position(|(name, _)| *name == request.name).unwrap_or(0);
-    let title = drills.selected_drill().map_or_else(String::new, |(_, drill)| drill.name.clone());
-    state.mode = InputMode::Drills(drills);
-    state.search = None;
-    state.drill = Some(DrillRun { title, progress: DrillProgress::default(), is_aborting: false, end: None });
-    vec![Effect::StartDrill(request)]
 }
 
 /// Performs the emergency stop: ends the drill and the load, and heals all faults, as far as the
@@ -333,14 +230,14 @@ fn lay_out<'a>(
             Some(end) => (run.title.as_str(), "Enter: go back", report_lines(end, theme, columns)),
             None => (run.title.as_str(), "Esc hides; the drill continues", progress_lines(run, theme, columns)),
         },
-        (None, Some((_, drill))) if drills.shows_plan => {
+        (None, Some(ListedDrill { drill, .. })) if drills.shows_plan => {
             (drill.name.as_str(), "not started", plan_lines(state, drills, theme, columns))
         }
         (None, None) => ("Drills", "/ searches", vec![vec![span("no matching drills", theme.style(Slot::Muted))]]),
-        (None, Some(_)) if lacks_real_time(state) => {
-            ("Drills", NEEDS_REAL_TIME, list_lines(&drills.all, theme, columns))
+        (None, Some(_)) => {
+            let note = if lacks_real_time(state) { NEEDS_REAL_TIME } else { "/ searches  Enter shows what it does" };
+            ("Drills", note, list_lines(state, &drills.all, theme, columns))
         }
-        (None, Some(_)) => ("Drills", "/ searches  Enter shows what it does", list_lines(&drills.all, theme, columns)),
     };
     let rows = u16::try_from(lines.len() + 2).unwrap_or(u16::MAX);
     (title, note, lines, popup(state, body, WIDTH, rows))
@@ -351,7 +248,7 @@ pub(crate) fn draw(state: &State, drills: &DrillsPanel, theme: &Theme, body: Rec
     let inner = inset(draw_popup(state, theme, &safe(title), &[span(note, theme.style(Slot::Muted))], area, buf));
     if state.drill.is_none() && !drills.shows_plan && drills.selected_drill().is_some() {
         let [start, end] = [drills.selected, drills.selected + 1]
-            .map(|count| list_lines(&drills.all[..count], theme, inner.width).len());
+            .map(|count| list_lines(state, &drills.all[..count], theme, inner.width).len());
         ListView::new(state, theme, lines).highlight(start..end).scroll_to(end - 1).render(inner, buf);
     } else {
         TextView::new(state, &lines).scroll(drills.scroll).render(inner, buf);
@@ -363,27 +260,47 @@ fn push_labeled(lines: &mut Lines, theme: &Theme, columns: u16, word: &str, valu
     lines.extend(labeled_lines(theme, word, LABEL_WIDTH, &safe(value), style, columns));
 }
 
-/// Returns the name and the wrapped hypothesis of each drill.
-fn list_lines(drills: &[(&str, Drill)], theme: &Theme, columns: u16) -> Lines {
+/// Returns the errors in the user's files, and then the name and the wrapped hypothesis of each drill.
+fn list_lines(state: &State, drills: &[ListedDrill], theme: &Theme, columns: u16) -> Lines {
     let mut lines = Lines::new();
-    for (name, drill) in drills {
-        for (row, part) in wrap(&drill.hypothesis, columns.saturating_sub(NAME_WIDTH)).into_iter().enumerate() {
-            let name = format!("{:<width$}", if row == 0 { name } else { "" }, width = usize::from(NAME_WIDTH));
-            lines.push(vec![span(name, theme.style(Slot::Key)), span(part, theme.style(Slot::Text))]);
+    for error in &state.panels.own_drills.errors {
+        lines.extend(wrap(&safe(error), columns).into_iter().map(|part| vec![span(part, theme.style(Slot::Warn))]));
+    }
+    for ListedDrill { name, drill } in drills {
+        let name = safe(name.rsplit('/').next().unwrap_or_default());
+        let mut label = padded(&truncate(&name, NAME_WIDTH - 1, state.glyphs()), NAME_WIDTH);
+        for part in wrap(&safe(&drill.hypothesis), columns.saturating_sub(NAME_WIDTH)) {
+            let label = std::mem::replace(&mut label, padded("", NAME_WIDTH));
+            lines.push(vec![span(label, theme.style(Slot::Key)), span(part, theme.style(Slot::Text))]);
         }
     }
     lines
 }
 
+/// Returns a command as its file has it: a line for the shell gets no second layer of quotes.
+fn as_written(command: &[String]) -> String {
+    match command {
+        [shell, flag, line] if shell == "sh" && flag == "-c" => line.clone(),
+        _ => shell_words(command),
+    }
+}
+
 /// Returns the lines that describe what the selected drill would do now.
 fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) -> Lines {
-    let Some((name, drill)) = drills.selected_drill() else { return Lines::new() };
+    let Some(listed @ ListedDrill { name, drill }) = drills.selected_drill() else { return Lines::new() };
     let text = theme.style(Slot::Text);
     let muted = theme.style(Slot::Muted);
     let mut lines = Lines::new();
     push_labeled(&mut lines, theme, columns, "expected", &drill.hypothesis, theme.style(Slot::Title));
     if let Some(reason) = &drill.purpose {
         push_labeled(&mut lines, theme, columns, "question", reason, muted);
+    }
+    // The commands come before the steps, so that a long plan cannot hide them below the screen.
+    let probes =
+        if drill.probes.is_empty() { &state.session.attachment().drills.settings.probes } else { &drill.probes };
+    let probes = probes.iter().map(|probe| format!("{}, as the probe {}", as_written(&probe.command), probe.name));
+    for command in probes.chain(drill.alert.iter().map(|alert| format!("{}, as the alert", alert.run))) {
+        push_labeled(&mut lines, theme, columns, "runs here", &command, theme.style(Slot::Warn));
     }
     for (number, step) in (1..).zip(&drill.steps) {
         lines.push(Vec::new());
@@ -396,7 +313,10 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
             &format!("{}, for {lasts}", step.note),
             text,
         );
-        for fault in preview(&state.view, &state.session.capabilities(), state.session.grammar(), step) {
+        for text in &step.prepare {
+            push_labeled(&mut lines, theme, columns, "first", text, muted);
+        }
+        for fault in preview(state, step) {
             push_fault(&mut lines, theme, columns, &fault);
         }
         for text in &step.concurrent {
@@ -406,6 +326,13 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
         push_labeled(&mut lines, theme, columns, "checks", &conditions.join("; "), muted);
     }
     lines.push(Vec::new());
+    if let Some(refusal) = start::refusal(state, listed) {
+        push_labeled(&mut lines, theme, columns, "not here", &refusal.reason, theme.style(Slot::Bad));
+        if let Some(command) = &refusal.command {
+            push_labeled(&mut lines, theme, columns, "command", command, theme.style(Slot::Key));
+        }
+        return lines;
+    }
     let pauses = if drills.pauses { "each step waits for Enter" } else { "without waiting" };
     push_labeled(
         &mut lines,
@@ -428,9 +355,6 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
 
 fn push_fault(lines: &mut Lines, theme: &Theme, columns: u16, fault: &FaultPreview) {
     push_labeled(lines, theme, columns, "fault", &fault.text, theme.style(Slot::Input));
-    if let Some(reason) = &fault.unsupported {
-        return push_labeled(lines, theme, columns, "", &format!("cannot run here: {reason}"), theme.style(Slot::Bad));
-    }
     if let Some(impact) = &fault.impact {
         let slot = if impact.is_mild() { Slot::Text } else { Slot::Warn };
         push_labeled(
