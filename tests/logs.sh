@@ -2,7 +2,7 @@
 # Breaks real clusters, and saves their logs with the list of faults in tests/fixtures/logs.
 #
 # Usage: tests/logs.sh [SERVER[:double|:faults|:later|:history|:INCIDENT]…]    default: every set, one after the other
-#   SERVER     a name that tests/servers.sh knows, such as etcd-3.4, vault or nomad-1.7.7
+#   SERVER     a name that tests/servers.sh knows, such as etcd-3.4, vault or nomad-1.7.7; or native, for the debug build
 #   :double    injects two faults at a time
 #   :faults    damages data and identities, and saves the logs in tests/fixtures/logged-faults
 #   :later     the same, each time after a rolling restart and a crash
@@ -16,11 +16,16 @@ cd "$(dirname "$0")/.."
   etcd-3.5:later {etcd-3.5,nats,vault,nomad,consul}:history \
   etcd-3.5:{unknown-flag,damaged,added-behind-firewall,never-joined,cleared-alarm} \
   nats:{bad-config,port-in-use,wrong-cluster-name,no-metadata-leader} vault:{unreadable-data,sealed,audit-device,relayed-error} \
-  nomad:{reloaded,damaged,bad-config-then-port-in-use} consul:{client-restarted,bad-config,unreadable-data}
+  nomad:{reloaded,damaged,bad-config-then-port-in-use} consul:{client-restarted,bad-config,unreadable-data} native:killed
 for name; do
   server=${name%:*}
-  version=$(tests/servers.sh "$server" | sed -nE 's/^target[^ ]*: [^0-9]*([0-9]+\.[0-9]+\.[0-9]+).*/\1/p')
-  directory=tests/fixtures/logs/${server%%-*}-$version
+  directory=tests/fixtures/logs/native
+  programs=target/debug
+  if [ "$server" != native ]; then
+    version=$(tests/servers.sh "$server" | sed -nE 's/^target[^ ]*: [^0-9]*([0-9]+\.[0-9]+\.[0-9]+).*/\1/p')
+    directory=tests/fixtures/logs/${server%%-*}-$version
+    programs=target/servers/$server
+  fi
   script=logs.sh
   case $name in
     *:double) directory+=-double ;;
@@ -29,7 +34,7 @@ for name; do
     *:history) script=log_history.sh directory=${directory/logs/log-histories} ;;
     *:*) script=log_incidents.sh directory=${directory/logs/log-incidents}-${name#*:} ;;
   esac
-  env -i PATH="$PWD/target/servers/$server:$PATH" HOME=/run LANG=C.UTF-8 TZ=UTC \
+  env -i PATH="$PWD/$programs:$PATH" HOME=/run LANG=C.UTF-8 TZ=UTC \
     unshare -rnmpu --kill-child --mount-proc bash tests/deployments/$script "${server%%-*}" "$PWD/$directory" "${name#*:}"
   echo "$directory"
 done

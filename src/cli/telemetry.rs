@@ -201,7 +201,7 @@ impl Telemetry {
 }
 
 /// Returns whether the log path means standard error, which is true of `-` and `/dev/stderr`.
-pub(super) fn is_stderr(file: &Path) -> bool {
+pub(crate) fn is_stderr(file: &Path) -> bool {
     crate::util::input::is_stdio(file) || file == Path::new("/dev/stderr")
 }
 

@@ -29,7 +29,7 @@ pub(super) fn link(cluster: &mut Cluster) {
             starts.extend(group.spans().map(|span| (member, span.widened(2 * SECOND, SECOND))));
         }
         let Some(peer) = &group.peer else { continue };
-        if group.topic == Topic::Address {
+        if group.topic == Topic::Address || group.is_banner_of("raft-tui") {
             addresses.entry(peer).or_default().listeners.insert(member);
         } else if group.kind() == Some(Kind::Unreachable) {
             let address = addresses.entry(peer).or_default();

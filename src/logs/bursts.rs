@@ -11,6 +11,8 @@ pub(super) const BURSTS_MAX: usize = 64;
 pub(super) const RETRY: i64 = 12 * SECOND;
 /// A complaint has ceased once the logs have gone on for this long without it.
 pub(super) const QUIET: i64 = 60 * SECOND;
+/// A message repeats once it has been logged three times over this much time.
+pub(super) const REPEATING: i64 = 5 * SECOND;
 
 /// A span of Unix time, with both ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -82,6 +84,11 @@ pub(super) struct Burst {
 impl Burst {
     pub(super) const fn span(&self) -> Span {
         Span { from: self.first.us, to: self.last.us }
+    }
+
+    /// Whether the message was logged often and long enough to count as repeating.
+    pub(super) const fn repeats(&self) -> bool {
+        self.count >= 3 && self.last.us >= self.first.us + REPEATING
     }
 
     /// The mean time between two of its lines.

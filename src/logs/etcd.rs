@@ -61,10 +61,6 @@ pub(super) const MESSAGES: &[Message] = &[
         Some(Fact { member: id(after(line.head, "starting member ")?), peer: Some(id(line.tail)?), ..fact })
     }),
     // Both logs.
-    ("removed member", Kind::PeerRemoved, |line, fact| {
-        let peer = line.field("removed-remote-peer-id").or_else(|| id(line.tail.trim_start()))?;
-        Some(Fact { peer: Some(peer), ..fact })
-    }),
     ("published ", Kind::Name, |line, fact| {
         Some(Fact { member: line.field("local-member-id"), peer: Some(word(after(line.text, "{Name:")?)?), ..fact })
     }),

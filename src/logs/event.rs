@@ -34,12 +34,6 @@ pub(super) enum Kind {
     /// The leader `peer` told the member to take over.
     TakeOver,
     Removed,
-    /// The member `peer` was removed.
-    PeerRemoved,
-    /// The members changed, and `peer` is the new list of their addresses.
-    Members,
-    /// Autopilot is about to remove a dead server.
-    Cleanup,
     Shutdown,
     Fatal,
     /// The Raft library started.
@@ -164,7 +158,7 @@ impl Event {
     /// The other member that the line mentions.
     pub(super) fn mentioned(&self) -> Option<Id> {
         match self.fact.kind {
-            Kind::Name | Kind::Cluster | Kind::Banner | Kind::PeerRemoved | Kind::Members => None,
+            Kind::Name | Kind::Cluster | Kind::Banner => None,
             _ => self.fact.peer.filter(|peer| !self.is_by(*peer)),
         }
     }

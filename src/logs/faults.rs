@@ -1,7 +1,6 @@
 //! The messages that state a frequent fault, and those that healthy servers log too.
 //!
-//! A row says no more than its messages prove. In its texts, `{node}` stands for the members that
-//! logged them, and `{peer}` for those that they are about.
+//! A row only orders the quotes, and adds a step to the one that matches it.
 
 use std::sync::LazyLock;
 
@@ -17,8 +16,7 @@ pub(super) struct Fault {
     pub kind: Kind,
     /// Lowercase texts, of which a line has one. The parts around a `*` may be anywhere in the line.
     pub patterns: &'static [&'static str],
-    pub text: &'static str,
-    /// Here `{node}` is the peer if `text` names one.
+    /// `{node}` stands for the member that logged the line or, if it could not reach a peer, for that peer.
     pub step: &'static str,
 }
 
@@ -141,33 +139,29 @@ const REPLIES: &[&str] =
 const PEER_WORDS: [&str; 9] =
     ["raft", "Raft", "peer", "member", "etcd", "connect to route", "rpc error", "leader_addr", "server health"];
 
-pub(super) const OTHER_CLUSTER_STEP: &str = "find out which member was restored or set up again, and which side has the data \
+const OTHER_CLUSTER_STEP: &str = "find out which member was restored or set up again, and which side has the data \
     that you want. Back up both sides before you replace a member";
 
-pub(super) const NO_LEADER_STEP: &str =
-    "check that a majority of the members is running, and that {node} can reach them";
+const NO_LEADER_STEP: &str = "check that a majority of the members is running, and that {node} can reach them";
 
 const REPLACE: &str = "check the disk of {node}, and that it has its own data directory. If the data is lost and the others \
-    have a leader, keep its files and replace {node} with a new member. If a majority has lost its data, recover from an \
+    still have a leader, keep its files and replace {node} with a new member. If a majority has lost its data, recover from an \
     intact member, or else from a backup; for etcd, see \"Restore a backup\" in docs/guide/etcd.md";
 
 pub(super) const CAUSES: &[Fault] = &[
     Fault {
         kind: Kind::Memory,
         patterns: &["result 'oom-kill'", "out of memory: kill", "killed by the oom killer", "runtime: out of memory"],
-        text: "{node} ran out of memory",
         step: "raise the memory limit of {node}, or find out what used the memory on its host, and start {node}",
     },
     Fault {
         kind: Kind::DiskFull,
         patterns: &["no space left on device", "not enough space on the disk", "disk quota exceeded"],
-        text: "{node} reported a full disk",
         step: steps::FAILING_DISK,
     },
     Fault {
         kind: Kind::LogError,
         patterns: &["input/output error", "read-only file system"],
-        text: "{node} reported a failing or read-only file system",
         step: "check the mounts and the kernel log on the host of {node}",
     },
     Fault {
@@ -179,31 +173,22 @@ pub(super) const CAUSES: &[Fault] = &[
             "exceeded backend quota",
             "exceeds backend quota",
         ],
-        text: "{node} reported that the database had reached its quota (NOSPACE), which stops writes",
         step: steps::RECLAIM,
     },
     Fault {
         kind: Kind::Diverged,
         patterns: &["alarm*corrupt", "corrupt cluster", "found data inconsistency", "found different hash"],
-        text: "{node} reported that the members hold different data",
         step: steps::COMPARE_DATA,
     },
-    Fault {
-        kind: Kind::MissingData,
-        patterns: &["tocommit(*out of range"],
-        text: "{node} lacked entries that the leader had seen it store",
-        step: REPLACE,
-    },
+    Fault { kind: Kind::MissingData, patterns: &["tocommit(*out of range"], step: REPLACE },
     Fault {
         kind: Kind::MissingData,
         patterns: &["has already been bootstrapped", "shows that this cluster was founded before"],
-        text: "{node} started without its data, although it was already a member",
         step: REPLACE,
     },
     Fault {
         kind: Kind::MissingData,
         patterns: &["contains no node data*must not rejoin"],
-        text: "{node} could not start, because its data directory was empty",
         step: "check that the volume of {node} is mounted. If it was a member and its data is lost, see \"A lost disk\" in \
             docs/operating/backup.md. Bootstrap only a new cluster",
     },
@@ -222,33 +207,20 @@ pub(super) const CAUSES: &[Fault] = &[
             "irreparable wal",
             "read wal error",
         ],
-        text: "{node} found a damaged or missing data file",
         step: REPLACE,
     },
-    Fault {
-        kind: Kind::OtherCluster,
-        patterns: &["cluster id mismatch"],
-        text: "{node} reported a cluster ID mismatch: a peer belongs to a different cluster",
-        step: OTHER_CLUSTER_STEP,
-    },
+    Fault { kind: Kind::OtherCluster, patterns: &["cluster id mismatch"], step: OTHER_CLUSTER_STEP },
     Fault {
         kind: Kind::OtherCluster,
         patterns: &["forcing restart", "found peers.json", "raft recovery initiated"],
-        text: "{node} started with a forced membership (--force-new-cluster or peers.json)",
         step: "if members were left out, make sure that they do not run with their old data",
     },
     Fault {
         kind: Kind::NotMember,
         patterns: &["permanently removed from the cluster"],
-        text: "{node} had been removed from the cluster",
         step: "if that was not planned, find out who removed {node}. It can only return as a new member",
     },
-    Fault {
-        kind: Kind::FileDescriptors,
-        patterns: &["too many open files"],
-        text: "{node} ran out of file descriptors",
-        step: steps::FILE_DESCRIPTORS,
-    },
+    Fault { kind: Kind::FileDescriptors, patterns: &["too many open files"], step: steps::FILE_DESCRIPTORS },
     Fault {
         kind: Kind::Settings,
         patterns: &[
@@ -257,45 +229,34 @@ pub(super) const CAUSES: &[Fault] = &[
             "failed to verify flags",
             "flag provided but not",
         ],
-        text: "{node} could not load the settings",
         step: "correct the setting that this error names, and start {node}",
     },
     Fault {
         kind: Kind::Settings,
         patterns: &["bind: address already in use", "bind: cannot assign requested address"],
-        text: "{node} could not bind to an address",
         step: "check that the host of {node} has that address, and that no other process uses the port",
     },
     Fault {
         kind: Kind::Certificate,
         patterns: &["certificate has expired or is not yet valid", "tls: expired certificate"],
-        text: "{node} reported a certificate that had expired or was not yet valid",
         step: "check the dates of the certificates and the clocks at both ends of that connection",
     },
     Fault {
         kind: Kind::Certificate,
         patterns: &["x509: ", "tls: bad certificate", "tls: unknown certificate", "does not match any of dnsnames"],
-        text: "{node} reported a rejected certificate",
         step: "check the CA, names, usages and dates of the certificates at both ends of that connection",
     },
     Fault {
         kind: Kind::Excluded,
         patterns: &["no installed keys could decrypt", "encryption is not configured", "remote state is not encrypted"],
-        text: "{node} received gossip with different encryption",
         step: "compare the gossip key in the settings and keyring files of all servers, starting with the one that restarted last",
     },
     Fault {
         kind: Kind::Excluded,
         patterns: &[" rid:*authorization violation", " rid:*authentication error"],
-        text: "{node} reported that the credentials of a route were rejected",
-        step: "compare the cluster's user and password in the settings of all servers, starting with the one that restarted last",
+        step: "compare the routes' TLS settings, user and password on all servers, starting with the one that restarted last",
     },
-    Fault {
-        kind: Kind::StorageLimit,
-        patterns: &["resource limits exceeded for server"],
-        text: "{node} reached its storage limit",
-        step: steps::STORAGE_LIMIT,
-    },
+    Fault { kind: Kind::StorageLimit, patterns: &["resource limits exceeded for server"], step: steps::STORAGE_LIMIT },
     Fault {
         kind: Kind::LogError,
         patterns: &[
@@ -304,59 +265,48 @@ pub(super) const CAUSES: &[Fault] = &[
             "failed to commit logs",
             "write *file too large",
         ],
-        text: "{node} could not write to its storage",
         step: "check the disk of {node} for errors, free space, permissions and limits",
     },
 ];
 
 /// These also follow from other faults, and from any restart.
 const SYMPTOMS: &[Fault] = &[
-    Fault {
-        kind: Kind::SlowDisk,
-        patterns: &["slow fdatasync", "sync duration of"],
-        text: "{node} had slow disk syncs",
-        step: steps::SLOW_DISK,
-    },
+    Fault { kind: Kind::SlowDisk, patterns: &["slow fdatasync", "sync duration of"], step: steps::SLOW_DISK },
     Fault {
         kind: Kind::Unreachable,
         patterns: &["lookup *no such host", "lookup *server misbehaving", "lookup *i/o timeout", "lookup *:53: "],
-        text: "{node} could not resolve a host name",
-        step: "check the name in that line, that its server is running, and the DNS of {node}",
+        step: "check the name in that line, that its server is running, and DNS",
     },
+    Fault { kind: Kind::Unreachable, patterns: &["connection refused", "actively refused"], step: steps::UNREACHABLE },
     Fault {
         kind: Kind::Unreachable,
-        patterns: &["connection refused", "actively refused"],
-        text: "connections from {node} to {peer} were refused",
-        step: steps::UNREACHABLE,
-    },
-    Fault {
-        kind: Kind::Unreachable,
-        patterns: &["no route to host", "network is unreachable", "tcp*i/o timeout", "connection timed out"],
-        text: "{node} got no response from {peer}",
+        patterns: &[
+            "no route to host",
+            "network is unreachable",
+            "tcp*i/o timeout",
+            "connection timed out",
+            "peer: lost contact",
+        ],
         step: steps::UNREACHABLE,
     },
     Fault {
         kind: Kind::Silent,
         patterns: &["router connection closed: stale connection"],
-        text: "{peer} stopped replying to {node}",
         step: "check whether {node} is frozen or overloaded, and the network to it",
     },
     Fault {
         kind: Kind::Clock,
         patterns: &["clock difference against peer", "high clock drift"],
-        text: "{node} measured a clock difference to {peer}, which slow replies can also cause",
         step: "check time synchronization on all members",
     },
     Fault {
         kind: Kind::Late,
         patterns: &["out heartbeat on time"],
-        text: "{node} sent heartbeats late",
         step: "check the disk latency and the CPU of {node}; this message appears with either cause",
     },
     Fault {
         kind: Kind::SlowRequests,
         patterns: &["apply request took too long", "took too long*to execute", "apply entries took too long"],
-        text: "requests were slow on {node}",
         step: "check the disk, the CPU and the load of {node}, and whether it had a leader then",
     },
     Fault {
@@ -369,7 +319,6 @@ const SYMPTOMS: &[Fault] = &[
             "contact with a meta leader",
             "contact quorum",
         ],
-        text: "{node} reported that a leader or a quorum was missing",
         step: NO_LEADER_STEP,
     },
 ];

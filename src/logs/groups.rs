@@ -246,11 +246,16 @@ impl Grouping {
         }
     }
 
+    pub(super) fn leave_banners_undated(&mut self) {
+        self.undated_banners.clear();
+    }
+
     pub(super) fn add(&mut self, line: &Line<'_>) {
         let Line { entry, details, place, level, delay, nearest_time, .. } = *line;
         let [label, member] = [place.label, place.member].map(|id| u64::from(id.unwrap_or(Id::MAX)));
         let program = place.program.unwrap_or(Id::MAX);
-        let writer = xxh3_64_with_seed(&program.to_le_bytes(), label << 32 | member);
+        let origin = u64::from(place.file) << 32 | u64::from(program);
+        let writer = xxh3_64_with_seed(&origin.to_le_bytes(), label << 32 | member);
         let mut exact = xxh3_64_with_seed(&[level as u8], writer);
         for text in [details.message, details.error, details.peer.unwrap_or_default()] {
             exact = xxh3_64_with_seed(text.as_bytes(), exact);

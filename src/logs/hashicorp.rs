@@ -33,11 +33,7 @@ pub(super) const MESSAGES: &[Message] = &[
         let kind = if line.text.contains("connection refused") { Kind::PeerGone } else { fact.kind };
         Some(Fact { kind, peer: Some(server(line)?), ..fact })
     }),
-    ("pdating configuration", Kind::Members, |line, fact| {
-        Some(Fact { peer: Some(after(line.text, "[{")?.split_once("}]")?.0), ..fact })
-    }),
     ("ailed to commit logs", Kind::WriteError, PLAIN),
-    ("removal of failed", Kind::Cleanup, PLAIN),
     // Nomad and Consul
     ("EventMemberJoin", Kind::Banner, |line, fact| {
         Some(Fact { peer: line.tail.rsplit(' ').next().and_then(word), ..fact })

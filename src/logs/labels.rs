@@ -73,6 +73,12 @@ impl Prefixes {
         Some(self.texts.intern(&self.words))
     }
 
+    /// Whether the prefix of a line may name its writer.
+    pub(super) fn may_name_writer(&mut self, entry: &Entry<'_>) -> bool {
+        self.of(entry, &[]);
+        self.words.split_terminator(' ').any(|word| !word.starts_with(DOUBTFUL))
+    }
+
     fn push_prefix(&mut self, entry: &Entry<'_>) {
         if !entry.has_prefix_words {
             return;

@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 
+use serde::Serializer;
+
 use super::complaints::Topic;
 use super::event::{Event, Id, Kind, Library, SECOND};
 use super::groups::Group;
@@ -16,7 +18,16 @@ const ADJACENT: i64 = 5_000;
 const ETCD_ID_LENGTH: usize = 16;
 
 const PIPED_WRITER: &str = "the server";
-const UNKNOWN_WRITER: &str = "an unnamed member";
+pub(super) const UNKNOWN_WRITER: &str = "an unnamed server";
+/// A part without a name is called by its place, which follows this.
+pub(super) const UNNAMED_PART: &str = "the server at line ";
+
+/// The parts of the files that hold several logs. Each counts as a file with this name.
+pub(super) type Parts = BTreeMap<Id, String>;
+
+pub(super) fn name_or_null<S: Serializer>(name: &str, serializer: S) -> Result<S::Ok, S::Error> {
+    if name == UNKNOWN_WRITER { serializer.serialize_none() } else { serializer.serialize_str(name) }
+}
 
 pub(super) struct Cluster {
     /// `None` if the logs have only complaints.
@@ -48,6 +59,7 @@ impl Cluster {
         mut events: Vec<Event>,
         mut groups: Vec<Group>,
         mut strings: Strings,
+        parts: &Parts,
         warnings: &mut Vec<String>,
     ) -> io::Result<Self> {
         events.sort_by_key(|event| (event.file, event.label, event.line));
@@ -60,7 +72,6 @@ impl Cluster {
         }
         let is_hashicorp = raft == Some(Library::Hashicorp);
         drop_bootstrap(&mut events);
-        drop_replayed_removals(&mut events);
         drop_cut_ids(&mut events, &strings, warnings);
         let find_aliases = if is_hashicorp { moved_addresses } else { histories::renamed_members };
         let mut aliases: BTreeMap<Id, Id> = events.chunk_by(same_stream).flat_map(find_aliases).collect();
@@ -69,19 +80,19 @@ impl Cluster {
             *id = *aliases.get(id).unwrap_or(id);
         }
         for place in groups.iter().map(|group| group.place) {
-            owners.entry(source(place.label.unwrap_or(place.file), &strings)).or_default().extend(place.member);
+            owners.entry(source(place.label.unwrap_or(place.file), &strings, parts)).or_default().extend(place.member);
         }
         for stream in events.chunk_by_mut(same_stream) {
             attribute(stream);
             owners
-                .entry(source(stream[0].label.unwrap_or(stream[0].file), &strings))
+                .entry(source(stream[0].label.unwrap_or(stream[0].file), &strings, parts))
                 .or_default()
                 .extend(stream.iter().filter_map(|event| event.fact.member));
         }
         for stream in
             events.chunk_by_mut(same_stream).filter(|stream| stream.iter().all(|event| event.fact.member.is_none()))
         {
-            let source = source(stream[0].label.unwrap_or(stream[0].file), &strings);
+            let source = source(stream[0].label.unwrap_or(stream[0].file), &strings, parts);
             let members = owners.entry(source.clone()).or_default();
             if members.is_empty()
                 && stream.iter().any(|event| !matches!(event.fact.kind, Kind::Banner | Kind::Fatal | Kind::Shutdown))
@@ -109,7 +120,7 @@ impl Cluster {
         }
         let mut logged: BTreeSet<Id> = events.iter().filter_map(|event| event.fact.member).collect();
         logged.extend(groups.iter().filter_map(|group| group.place.member));
-        attribute_groups(&mut groups, &events, &mut owners, &mut strings);
+        attribute_groups(&mut groups, &events, &mut owners, &mut strings, parts);
         let outsiders = separate_outsiders(&mut logged, &groups, &events, strings.find(UNKNOWN_WRITER));
         let mut mentioned: BTreeSet<Id> = events.iter().filter_map(Event::mentioned).collect();
         let reached = groups.iter().filter(|it| it.topic == Topic::Reached).filter_map(|it| it.peer.as_deref());
@@ -245,6 +256,7 @@ fn attribute_groups(
     events: &[Event],
     owners: &mut BTreeMap<String, BTreeSet<Id>>,
     strings: &mut Strings,
+    parts: &Parts,
 ) {
     let labelled: BTreeSet<Id> = events.iter().filter(|event| event.label.is_some()).map(|event| event.file).collect();
     groups.retain_mut(|group| {
@@ -252,14 +264,13 @@ fn attribute_groups(
         if place.member.is_some() {
             return true;
         }
-        let source = source(place.label.unwrap_or(place.file), strings);
+        let source = source(place.label.unwrap_or(place.file), strings, parts);
         let members = owners.entry(source.clone()).or_default();
         let is_mixed =
             members.len() > 1 || (place.label.is_none() && members.is_empty() && labelled.contains(&place.file));
-        if is_mixed {
+        if is_mixed || source == UNKNOWN_WRITER {
             place.member = Some(strings.intern(UNKNOWN_WRITER));
             // The starts of several members would look like a crash loop.
-            group.is_printed = false;
             return group.topic != Topic::Start;
         }
         if members.is_empty() {
@@ -271,8 +282,8 @@ fn attribute_groups(
 }
 
 /// Returns a label, or the path of a file without the suffixes of rotation.
-fn source(id: Id, strings: &Strings) -> String {
-    let path = strings.get(id);
+fn source(id: Id, strings: &Strings, parts: &Parts) -> String {
+    let path = parts.get(&id).map_or_else(|| strings.get(id), String::as_str);
     if path == "-" || path.starts_with("/dev/") {
         return path.replace('-', PIPED_WRITER);
     }
@@ -327,16 +338,6 @@ fn drop_bootstrap(events: &mut Vec<Event>) {
     events.reverse();
 }
 
-/// Keeps the first line about each removal, because etcd logs it again whenever it replays its log.
-fn drop_replayed_removals(events: &mut Vec<Event>) {
-    let mut first = BTreeMap::new();
-    for event in events.iter().filter(|event| event.is(Kind::PeerRemoved)) {
-        let at = first.entry(event.fact.peer).or_insert(i64::MAX);
-        *at = event.at().min(*at);
-    }
-    events.retain(|event| !event.is(Kind::PeerRemoved) || first[&event.fact.peer] == event.at());
-}
-
 /// If a stream is the log of one member whose address changed at restarts, maps its earlier addresses to the last.
 fn moved_addresses(stream: &[Event]) -> Vec<(Id, Id)> {
     let mut addresses: Vec<Id> = Vec::new();
@@ -371,31 +372,19 @@ struct SignedLine {
 
 /// Attributes the lines of a stream that do not name their writer, where the neighbors leave no doubt.
 ///
-/// A stream may hold several logs. If they were appended to each other, the time jumps back at each
-/// seam, and the neighbors between two seams have one writer. If they were merged by time, neighbors
-/// prove nothing.
+/// A stream may still hold several logs. If they were merged by time, neighbors prove nothing.
 fn attribute(stream: &mut [Event]) {
     let mut signed = Vec::new();
-    let mut seams = Vec::new();
     for (index, event) in stream.iter().enumerate() {
-        if let Some(writer) = event.fact.member {
-            signed.push(SignedLine { index, writer, at: event.at() });
-        }
-        // The threads of one server write slightly out of order.
-        if index > 0 && event.latest() + SECOND < stream[index - 1].at() {
-            seams.push(index);
-        }
+        signed.extend(event.fact.member.map(|writer| SignedLine { index, writer, at: event.at() }));
     }
     let writers: BTreeSet<Id> = signed.iter().map(|line| line.writer).collect();
     // Appended logs change their writer less often than there are writers.
-    let changes = signed.windows(2).filter(|pair| pair[0].writer != pair[1].writer && pair[0].at <= pair[1].at);
-    let is_merged = changes.count() >= writers.len();
+    let is_merged = signed.windows(2).filter(|pair| pair[0].writer != pair[1].writer).count() >= writers.len();
 
     for (index, event) in stream.iter_mut().enumerate().filter(|(_, event)| event.fact.member.is_none()) {
         let (earlier, later) = signed.split_at(signed.partition_point(|line| line.index < index));
-        let (seams_before, seams_after) = seams.split_at(seams.partition_point(|seam| *seam <= index));
-        let previous = earlier.last().filter(|line| line.index >= *seams_before.last().unwrap_or(&0));
-        let next = later.first().filter(|line| line.index < *seams_after.first().unwrap_or(&usize::MAX));
+        let (previous, next) = (earlier.last(), later.first());
         // A server writes these in one step with the line about its new role, which names it.
         let precedes_role = matches!(event.fact.kind, Kind::Won | Kind::LostQuorum | Kind::LostLeader);
         event.fact.member = match (previous, next) {
@@ -524,7 +513,8 @@ fn names(
             let has_id = strings.get(member) != source;
             let is_label = labels.contains(source.as_str());
             // The name of a single file, such as `paste.txt`, rarely says whose log it is.
-            let is_generic = owners.len() == 1 && !source.ends_with(char::is_numeric);
+            let is_generic =
+                (owners.len() == 1 && !source.ends_with(char::is_numeric)) || source.starts_with(UNNAMED_PART);
             if has_id && !is_label && (is_generic || source == PIPED_WRITER || source.starts_with("/dev/")) {
                 continue;
             }

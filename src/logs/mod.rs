@@ -1,11 +1,10 @@
 //! Says what servers complained about in their logs, and explains the elections of those that are
 //! built on etcd-io/raft or hashicorp/raft.
 //!
-//! `input` streams files, which `records` splits and `entry` decodes. It keeps the lines that
-//! `messages` recognizes, and `groups` counts all lines by their message. `programs`, `labels` and `members`
-//! decide who wrote each line, and `clocks` aligns their times. `timeline` finds the leaders, `causes`
-//! explains why each one was replaced, and `downtime` says when each member was down. `findings`
-//! combines these with the table in `faults`, and decides what is over.
+//! `input` collects files, and `scan` reads each: `records` splits it, `seams` finds where another log begins in it, and `entry`
+//! decodes its lines. It keeps those that `messages` recognizes, and `groups` counts all lines by their message. `programs`,
+//! `labels` and `members` decide who wrote each line, and `clocks` aligns their times. `timeline` finds the leaders, `causes`
+//! explains why each one was replaced, and `downtime` lists starts and stops. `findings` chooses the lines to quote.
 
 mod addresses;
 mod bursts;
@@ -36,6 +35,8 @@ mod quote;
 mod ranking;
 mod records;
 mod report;
+mod scan;
+mod seams;
 mod store;
 mod summary;
 mod template;

@@ -1,189 +1,161 @@
-//! Fits the findings, the next step and each member's main complaints on one screen.
+//! Fits the findings and the summary on one screen. What does not fit is only in JSON.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use super::bursts::RETRY;
-use super::complaints::Topic;
-use super::entry::Level;
-use super::faults::Meaning;
-use super::findings::{Citation, Finding, State};
+use super::bursts::QUIET;
+use super::faults::accompanies_restarts;
+use super::findings::{self, Finding, Standing, Weight};
+use super::quote;
 use super::report::{Complaint, Report, Time};
 use super::text::file_name;
-use super::{findings, quote};
 use crate::util::text::width;
 use crate::util::units::{counted, grouped};
 
-pub(super) const COLUMNS: usize = 120;
+const COLUMNS: usize = 120;
 pub(super) const ROWS: usize = 36;
 
-const FINDING_ROWS: usize = 18;
+const FINDING_ROWS: usize = 20;
+const SUMMARY_ROWS: usize = 8;
+const WARNING_ROWS: usize = 3;
 /// So that a flood of similar messages leaves room for the rest.
 const REMARKS_MAX: usize = 3;
-const ELECTION_ROWS: usize = 3;
-const WARNING_ROWS: usize = 4;
+const OTHERS_MAX: usize = 3;
 const QUOTE_MIN: usize = 100;
-
-pub(super) struct Overview {
-    pub lines: Vec<String>,
-    /// The findings, counts of elections and warnings that did not fit.
-    pub rest: Vec<String>,
-}
 
 pub(super) fn rows(line: &str) -> usize {
     width(line).div_ceil(COLUMNS).max(1)
 }
 
-impl Overview {
-    pub(super) fn of(report: &Report) -> Self {
-        let clock = Clock::of(report);
-        let mut overview = Self { lines: vec![title(report, &clock), String::new()], rest: Vec::new() };
-        let (ongoing, earlier) =
-            report.findings.split_at(report.findings.partition_point(|it| it.state == State::Ongoing));
-        let (proven, mut seen): (Vec<_>, Vec<_>) = ongoing.iter().partition(|finding| finding.proven);
-        let place = if report.has_remark_first { 0 } else { seen.len() };
-        seen.splice(place..place, report.remarks.iter().take(REMARKS_MAX));
-        let mut sections = [
-            ("Still wrong at the end of the logs:", proven),
-            ("Seen at the end of the logs:", seen),
-            ("Earlier:", earlier.iter().collect()),
-        ];
-        if report.has_remark_first || ongoing.first().is_some_and(|first| !first.proven) {
-            sections.swap(0, 1);
-        }
-        let mut quoted = BTreeSet::new();
-        let mut free = FINDING_ROWS;
-        for (heading, findings) in sections {
-            let (mut shown, mut rest) = (Vec::new(), Vec::new());
-            for finding in findings {
-                let lines = describe_finding(finding, &clock, &mut quoted);
-                let needed = usize::from(shown.is_empty()) + lines.iter().map(|line| rows(line)).sum::<usize>();
-                if needed <= free { &mut shown } else { &mut rest }.extend(lines);
-                free = free.saturating_sub(needed);
-            }
-            for (lines, target) in [(shown, &mut overview.lines), (rest, &mut overview.rest)] {
-                if !lines.is_empty() {
-                    target.push(heading.to_owned());
-                    target.extend(lines);
-                }
-            }
-        }
-        overview.add(report.summary.iter().cloned(), ELECTION_ROWS);
-        overview.lines.extend(report.next_step.iter().map(|step| format!("Next: {step}")));
-        overview.add(report.warnings.iter().map(|warning| format!("Warning: {warning}.")), WARNING_ROWS);
-        if !report.is_healthy || !by_novelty(report).is_empty() {
-            overview.lines.push(String::new());
-            overview.add_complaints(report, &clock);
-        }
-        overview
+/// The lines of the screen, and how many items did not fit.
+#[derive(Default)]
+struct Screen {
+    lines: Vec<String>,
+    left_out: usize,
+}
+
+impl Screen {
+    fn rows(&self) -> usize {
+        self.lines.iter().map(|line| rows(line)).sum()
     }
 
-    fn add(&mut self, lines: impl Iterator<Item = String>, rows_max: usize) {
-        let mut used = 0;
-        for line in lines {
-            used += rows(&line);
-            if used <= rows_max { &mut self.lines } else { &mut self.rest }.push(line);
-        }
-    }
-
-    fn add_complaints(&mut self, report: &Report, clock: &Clock) {
-        // The last row says what was left out.
-        let mut free = (ROWS - 1).saturating_sub(self.lines.iter().map(|line| rows(line)).sum());
-        let quote_rows = if report.complaints.len() * 4 < free { 4 } else { 2 };
-        let mut sections: BTreeMap<&str, BTreeMap<usize, String>> = BTreeMap::new();
-        for index in by_novelty(report) {
-            let complaint = &report.complaints[index];
-            let line = describe(complaint, clock, if complaint.level == Level::Fatal { 4 } else { quote_rows });
-            let name = complaint.member.as_str();
-            let needed = rows(&line) + if sections.contains_key(name) { 0 } else { rows(&heading(report, name)) };
-            let Some(left) = free.checked_sub(needed) else { break };
-            free = left;
-            sections.entry(name).or_default().insert(index, line);
-        }
-        for member in report.members.iter().filter(|member| member.has_log) {
-            if !sections.contains_key(member.name.as_str()) {
-                let Some(left) = free.checked_sub(rows(&heading(report, &member.name))) else { break };
-                free = left;
-                sections.entry(&member.name).or_default();
+    /// Adds items of one or more lines under a heading, as long as they end by the row `limit`.
+    fn add(&mut self, mut heading: Option<&str>, items: impl IntoIterator<Item = Vec<String>>, limit: usize) {
+        for item in items {
+            let needed = usize::from(heading.is_some()) + item.iter().map(|line| rows(line)).sum::<usize>();
+            if self.rows() + needed <= limit {
+                self.lines.extend(heading.take().map(str::to_owned));
+                self.lines.extend(item);
+            } else {
+                self.left_out += 1;
             }
-        }
-        let left_out = report.complaints.len() - sections.values().map(BTreeMap::len).sum::<usize>();
-        let mut sections = Vec::from_iter(sections);
-        sections.sort_by_key(|(_, lines)| lines.keys().next().copied().unwrap_or(usize::MAX));
-        for (name, lines) in sections {
-            self.lines.push(heading(report, name));
-            self.lines.extend(lines.into_values());
-        }
-        let mut notes = Vec::new();
-        if left_out > 0 {
-            notes.push(format!("`-o json` lists {}.", counted(left_out, "more message", "more messages")));
-        }
-        if !self.rest.is_empty() {
-            notes.push("The summary continues below.".to_owned());
-        }
-        if !notes.is_empty() {
-            self.lines.push(notes.join(" "));
         }
     }
 }
 
-/// Orders the ranked complaints so that each member's first one, and each new message, precede the repeats,
-/// and those from the time of a lasting fault precede older ones. What healthy servers log too is left out.
-fn by_novelty(report: &Report) -> Vec<usize> {
-    let mut members = BTreeSet::new();
-    let mut seen: BTreeMap<(Meaning, u64), usize> = BTreeMap::new();
-    let mut order = Vec::new();
-    let lasting = report.findings.first().filter(|first| first.state == State::Ongoing);
-    let began = lasting.and_then(|first| first.episodes.last()).map(|span| Time(span.from - RETRY));
-    for (index, complaint) in report.complaints.iter().enumerate() {
-        let is_expected = complaint.is_harmless() || complaint.is_by_other_program;
-        if complaint.meaning == Meaning::Routine || (report.is_healthy && is_expected) {
-            continue;
-        }
-        // Old noise would distract from a fault that lasts.
-        if complaint.is_noise && is_expected && lasting.is_some() {
-            continue;
-        }
-        let is_alike = complaint.meaning.fault().is_some() && complaint.level != Level::Fatal;
-        let repeats = seen.entry((complaint.meaning, if is_alike { 0 } else { complaint.template })).or_default();
-        let is_first = members.insert(&complaint.member) && members.len() <= 5 && !complaint.is_by_other_program;
-        let is_grave = complaint.level == Level::Fatal || matches!(complaint.meaning, Meaning::Cause(_));
-        let is_minor = is_expected && !is_grave;
-        let is_old = if began.is_some() { complaint.last_at < began } else { complaint.is_noise };
-        order.push((is_minor, is_old, !is_first, *repeats, index));
-        *repeats += 1;
+pub(super) fn lines(report: &Report) -> Vec<String> {
+    let clock = Clock::of(report);
+    let mut screen = Screen::default();
+    if report.members.iter().any(|member| member.has_log) {
+        screen.lines = vec![title(report, &clock), String::new()];
     }
-    order.sort_unstable();
-    order.into_iter().map(|(.., index)| index).collect()
+
+    let with = |standings: &'static [Standing]| report.findings.iter().filter(|it| standings.contains(&it.standing));
+    let mut seen: Vec<_> = with(&[Standing::Unknown]).collect();
+    let place = if report.has_remark_first { 0 } else { seen.len() };
+    seen.splice(place..place, report.remarks.iter().take(REMARKS_MAX));
+    let mut sections = [
+        ("Still wrong at the end of the logs:", with(&[Standing::Lasts]).collect()),
+        ("Seen at the end of the logs:", seen),
+        ("Earlier:", with(&[Standing::Ceased, Standing::Ended]).collect()),
+    ];
+    if report.has_remark_first || report.findings.first().is_some_and(|first| first.standing == Standing::Unknown) {
+        sections.swap(0, 1);
+    }
+    let limit = screen.rows() + FINDING_ROWS;
+    for (heading, findings) in sections {
+        screen.add(Some(heading), findings.into_iter().map(|finding| describe(finding, &clock)), limit);
+    }
+
+    screen.add(None, report.summary.iter().map(|line| vec![line.clone()]), screen.rows() + SUMMARY_ROWS);
+    let warnings = report.warnings.iter().map(|warning| vec![format!("Warning: {warning}.")]);
+    screen.add(None, warnings, screen.rows() + WARNING_ROWS);
+
+    // The last row says what was left out.
+    let others = others(report);
+    screen.left_out += others.len().saturating_sub(OTHERS_MAX);
+    let quotes = others.iter().take(OTHERS_MAX).map(|it| {
+        let time = clock.span(it.last_at, it.last_at).map(|time| format!(" at {time}")).unwrap_or_default();
+        vec![cite(&format!("    {}{time}: {}", it.member, it.text), it.count, &it.file, it.line)]
+    });
+    screen.add(Some("Also logged, which need not be a fault:"), quotes, ROWS - 1);
+    if screen.left_out > 0 {
+        screen.lines.push(format!("`-o json` has {}.", counted(screen.left_out, "more item", "more items")));
+    }
+    screen.lines
 }
 
-/// `quoted` has the places of the lines that are on the screen already.
-fn describe_finding<'a>(finding: &'a Finding, clock: &Clock, quoted: &mut BTreeSet<(&'a str, u64)>) -> Vec<String> {
+/// Returns one line of each unknown complaint that no finding quotes. What few members logged lately comes first.
+fn others(report: &Report) -> Vec<&Complaint> {
+    let all = report.findings.iter().chain(&report.remarks);
+    let quoted: BTreeSet<u64> = all.flat_map(|finding| &finding.evidence).map(|line| line.template).collect();
+    // Older lines would distract from a fault that lasts.
+    let lasting = report.findings.first().filter(|first| !first.standing.is_over());
+    let since = lasting.and_then(|first| first.episodes.last()).map(|span| Time(span.from - QUIET));
+
+    let mut alike: BTreeMap<u64, Vec<&Complaint>> = BTreeMap::new();
+    for complaint in report.complaints.iter().filter(|it| it.is_unexplained && it.meaning.fault().is_none()) {
+        let is_effect = lasting.is_some() && accompanies_restarts(&complaint.text);
+        let is_new = !quoted.contains(&complaint.template) && !is_effect && !complaint.text.ends_with(':');
+        if is_new && complaint.last_at.is_none_or(|last| Some(last) >= since) {
+            alike.entry(complaint.template).or_default().push(complaint);
+        }
+    }
+    let mut alike = Vec::from_iter(alike.into_values());
+    alike.sort_by_key(|lines| (lines.len(), Reverse(lines.iter().map(|it| it.last_at).max())));
+    alike.iter().map(|lines| lines[0]).collect()
+}
+
+fn describe(finding: &Finding, clock: &Clock) -> Vec<String> {
     let mut line = format!("* {}", finding.text);
     if let Some(last) = finding.episodes.last()
         && let Some(span) = clock.span(Some(Time(last.from)), Some(Time(last.to)))
     {
-        let earlier = match finding.episodes.len() - 1 {
-            0 => String::new(),
-            1 => ", and once before".to_owned(),
-            times => format!(", and {times} times before"),
+        let _ = match finding.episodes.len() - 1 {
+            // A line without a time follows one that has it.
+            _ if finding.last_at.is_none() => {
+                write!(line, " (after {})", span.split(" to ").next().unwrap_or_default())
+            }
+            0 => write!(line, " ({span})"),
+            1 => write!(line, " ({span}, and once before)"),
+            times => write!(line, " ({span}, and {times} times before)"),
         };
-        let _ = write!(line, " ({span}{earlier})");
     }
-    if finding.state != State::Ongoing && !finding.proven {
+    if finding.standing == Standing::Ceased {
         line += "; not logged since";
     }
     let mut lines = vec![line];
-    for Citation { count, file, line, text, .. } in &finding.evidence {
-        if finding.state != State::Over && quoted.insert((file, *line)) {
-            let label = if finding.last_words.is_empty() { "" } else { "last words: " };
-            let times = if *count > 1 { format!("{} times, ", grouped(*count)) } else { String::new() };
-            let end = format!(" ({times}{}:{line})", file_name(file));
-            let room = (2 * COLUMNS).saturating_sub(width(&end)).max(QUOTE_MIN);
-            lines.push(quote::shortened(&format!("    {label}{text}"), room) + &end);
-        }
+    let label = if finding.last_words.is_empty() { "" } else { "last words: " };
+    lines.extend(
+        finding.evidence.iter().map(|it| cite(&format!("    {label}{}", it.text), it.count, &it.file, it.line)),
+    );
+    if !finding.standing.is_over() && !matches!(finding.weight, Weight::Unknown | Weight::Remark | Weight::Aside) {
+        lines.push(format!("    Next: {}", sentence(&finding.next_step)));
     }
     lines
+}
+
+pub(super) fn sentence(step: &str) -> String {
+    let (first, rest) = step.split_at(1);
+    format!("{}{rest}.", first.to_uppercase())
+}
+
+/// Fits a quote and its place into two rows.
+fn cite(text: &str, count: u64, file: &str, line: u64) -> String {
+    let times = if count > 1 { format!("{} times, ", grouped(count)) } else { String::new() };
+    let end = format!(" ({times}{}:{line})", file_name(file));
+    quote::shortened(text, (2 * COLUMNS).saturating_sub(width(&end)).max(QUOTE_MIN)) + &end
 }
 
 fn title(report: &Report, clock: &Clock) -> String {
@@ -197,52 +169,6 @@ fn title(report: &Report, clock: &Clock) -> String {
         Some(day) => format!("{title}; times are {zone}, on {day}."),
         None => format!("{title}; times are {zone}."),
     }
-}
-
-fn heading(report: &Report, name: &str) -> String {
-    let own = report.complaints.iter().filter(|complaint| complaint.member == name);
-    let lines: u64 = own
-        .clone()
-        .filter(|it| it.topic != Topic::Shutdown && it.other_program.is_none())
-        .map(|complaint| complaint.count)
-        .sum();
-    let mut parts = vec![counted(lines as usize, "warning or error", "warnings and errors")];
-    let runs =
-        report.members.iter().find(|member| member.name == name).and_then(|member| member.runs).unwrap_or_default();
-    for (count, singular, plural) in [(runs.starts, "start", "starts"), (runs.shutdowns, "shutdown", "shutdowns")] {
-        if count > 0 {
-            parts.push(counted(count as usize, singular, plural));
-        }
-    }
-    let remark = if own.take(1).any(|it| it.is_by_other_program && it.other_program.is_none()) {
-        " (no sign of Raft)"
-    } else {
-        ""
-    };
-    format!("{name}{remark}: {}", parts.join(", "))
-}
-
-fn describe(complaint: &Complaint, clock: &Clock, rows: usize) -> String {
-    let level = match complaint.level {
-        Level::Fatal => "fatal",
-        Level::Error => "error",
-        Level::Warning => "warn",
-        Level::Info => "info",
-        Level::Debug => "debug",
-    };
-    let mut start = format!("{:>5}x {level:5} ", grouped(complaint.count));
-    if let Some(span) = clock.span(complaint.first_at, complaint.last_at) {
-        let _ = write!(start, "{span}  ");
-    }
-    if let Some(program) = &complaint.other_program {
-        let _ = write!(start, "another program ({program}): ");
-    }
-    if let Some(peer) = complaint.peer.as_ref().filter(|peer| !complaint.text.contains(*peer)) {
-        let _ = write!(start, "about {peer}: ");
-    }
-    let end = format!(" ({}:{})", file_name(&complaint.file), complaint.line);
-    let room = (rows * COLUMNS).saturating_sub(width(&start) + width(&end)).max(QUOTE_MIN);
-    format!("{start}{}{end}", quote::shortened(&complaint.text, room))
 }
 
 /// Formats times in whole seconds, and without the date if all have the same.

@@ -49,14 +49,14 @@ pub(super) struct Position {
     pub zone: Option<Zone>,
 }
 
+pub(super) fn written_at(entry: &Entry<'_>) -> Option<Timestamp> {
+    // In a banner, a line may end with the time of the build.
+    if entry.level.is_none() && entry.message.len() <= "UTC".len() { None } else { entry.time() }
+}
+
 impl Position {
-    /// Moves to a line, and returns its time.
-    pub(super) fn advance(&mut self, entry: &Entry<'_>, window: &mut Window) -> Option<Timestamp> {
-        let mut time = entry.time()?;
-        // In a banner, a line may end with the time of the build.
-        if entry.level.is_none() && entry.message.len() <= "UTC".len() {
-            return None;
-        }
+    /// Moves to a line that was `written_at` this time, and returns it on the server's clock.
+    pub(super) fn advance(&mut self, entry: &Entry<'_>, mut time: Timestamp, window: &mut Window) -> Timestamp {
         let collector = entry.outer_time().unwrap_or(time);
         match (self.zone, Zone::between(collector, time)) {
             (Some(known), _) if known.sample.has_zone && !time.has_zone => {
@@ -78,6 +78,6 @@ impl Position {
         if self.side != Side::After {
             self.last = Some(time);
         }
-        Some(time)
+        time
     }
 }

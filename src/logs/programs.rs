@@ -13,8 +13,10 @@ use super::faults::Meaning;
 use super::groups::Group;
 use super::store::Strings;
 
-const SERVERS: [&str; 10] =
-    ["etcd", "vault", "bao", "nomad", "consul", "nats-server", "nats", "k3s", "rke2", "rqlited"];
+const SERVERS: [&str; 11] =
+    ["etcd", "vault", "bao", "nomad", "consul", "nats-server", "nats", "k3s", "rke2", "rqlited", "raft-tui"];
+/// Units with these words only work for the server that they are named after.
+const HELPERS: [&str; 5] = ["backup", "snapshot", "defrag", "exporter", "template"];
 /// What systemd and the kernel log when a process dies.
 const DEATHS: [&str; 3] = ["Main process exited", "Failed with result", "Killed process"];
 const KLOG: &str = "(klog)";
@@ -103,7 +105,7 @@ impl Programs {
         }
         for group in groups {
             let Some(name) = group.place.program.map(|id| self.names.get(id)) else { continue };
-            let counts = if matches!(name, "systemd" | "kernel" | "dmesg") {
+            let counts = if matches!(name, "systemd" | "init.scope" | "kernel" | "dmesg") {
                 if DEATHS.iter().any(|text| group.quote.contains(text)) {
                     group.topic = Topic::Death;
                 }
@@ -123,17 +125,10 @@ impl Programs {
     }
 }
 
+/// Whether a line of systemd or the kernel is about a unit or a process whose name contains a server's.
 fn names_one_of(text: &str, servers: &[&str]) -> bool {
-    servers.iter().any(|name| {
-        let unit = name.trim_end_matches("-server");
-        [
-            format!("{name}.service"),
-            format!("{unit}.service"),
-            format!("{name}@"),
-            format!("({name})"),
-            format!("({name}-server)"),
-        ]
-        .iter()
-        .any(|form| text.contains(form))
+    let names = text.split([' ', ':', ',']).filter(|word| word.contains(".service") || word.starts_with('('));
+    names.filter(|name| !HELPERS.iter().any(|helper| name.contains(helper))).any(|name| {
+        servers.iter().any(|server| name.contains(server.trim_end_matches(".service").trim_end_matches("-server")))
     })
 }

@@ -44,12 +44,20 @@ pub(super) fn rank(group: &Group) -> impl Ord + use<> {
 pub(super) fn ranked(cluster: &Cluster) -> Vec<Group> {
     let mut by_time: Vec<_> = cluster.groups.iter().collect();
     by_time.sort_by_key(|group| group.first.map(|time| time.us));
+    let members: Vec<&str> = cluster.members().into_iter().map(|member| cluster.name(member)).collect();
     let mut joined: BTreeMap<_, Group> = BTreeMap::new();
     for group in by_time {
         let peer = group.peer.as_deref().map(|peer| cluster.peer_name(peer));
+        // One message about many clients is still one message. Those that follow a peer are about members.
+        let follows_peer =
+            matches!(group.meaning, Meaning::Symptom(_)) || matches!(group.topic, Topic::Reached | Topic::Address);
+        let member = peer.filter(|peer| follows_peer || members.contains(peer));
         joined
-            .entry((cluster.writer(group), &group.other_program, group.template, peer))
-            .and_modify(|known| known.merge(group))
+            .entry((cluster.writer(group), &group.other_program, group.template, member))
+            .and_modify(|known| {
+                known.merge(group);
+                known.peer.take_if(|known| Some(known.as_str()) != peer);
+            })
             .or_insert_with(|| Group { peer: peer.map(str::to_owned), ..group.clone() });
     }
     let mut groups: Vec<_> = joined.into_values().collect();
@@ -62,6 +70,8 @@ pub(super) fn runs(cluster: &Cluster, groups: &[&Group], since: i64) -> BTreeMap
     for group in groups {
         let Some(known) = group.place.member.map(|member| runs.entry(member).or_default()) else { continue };
         match group.topic {
+            // A server may print its banner and also log it.
+            Topic::Start if group.is_banner_of("raft-tui") => known.starts = known.starts.max(group.count),
             Topic::Start => known.starts += group.count,
             // A server may announce one shutdown in several messages.
             Topic::Shutdown => known.shutdowns = known.shutdowns.max(group.count),

@@ -10,14 +10,14 @@ use super::downtime::{Reason, Timelines};
 use super::entry::Level;
 use super::event::{Event, Id, Kind, Library};
 use super::faults::{Meaning, accompanies_restarts};
-use super::findings::{self, Finding, Noise, Sources};
+use super::findings::{self, Finding, Noise, Sources, Weight};
 use super::groups::Group;
-use super::members::Cluster;
+use super::members::{Cluster, name_or_null};
 use super::ranking::{self, Runs};
 use super::timeline::{Ending, Leadership};
 use super::trace::{self, TraceLine};
 use super::window::Bound;
-use super::{quote, summary};
+use super::{overview, quote, summary};
 use crate::util::text::utc_micros;
 
 /// The length limit for a line that is evidence of an election.
@@ -73,7 +73,7 @@ pub(super) struct Member {
 pub(super) struct Absence {
     pub from: Time,
     pub to: Option<Time>,
-    /// Whether `to` is only the last complaint about the member.
+    /// Always false: an end that no line shows is `None`.
     pub to_is_estimate: bool,
     pub reason: Reason,
     pub planned: bool,
@@ -81,6 +81,7 @@ pub(super) struct Absence {
 
 #[derive(Debug, Serialize)]
 pub(super) struct Complaint {
+    #[serde(serialize_with = "name_or_null")]
     pub member: String,
     pub level: Level,
     pub peer: Option<String>,
@@ -92,35 +93,26 @@ pub(super) struct Complaint {
     pub text: String,
     pub longest_ms: Option<i64>,
     pub other_program: Option<String>,
-    /// Whether it only accompanied a start, a downtime or an election that is over.
+    /// Whether the server logged it, and it is not known to be harmless.
     #[serde(skip)]
-    pub is_noise: bool,
+    pub is_unexplained: bool,
     #[serde(skip)]
     pub meaning: Meaning,
     #[serde(skip)]
     pub template: u64,
-    #[serde(skip)]
-    pub topic: Topic,
-    #[serde(skip)]
-    pub is_by_other_program: bool,
 }
 
 impl Complaint {
-    /// Whether this is known to need no attention. A start is also when a server reports damaged
-    /// data, so the time alone does not show that.
-    pub(super) fn is_harmless(&self) -> bool {
-        let is_known = self.meaning.fault().is_some() || accompanies_restarts(&self.text);
-        self.meaning == Meaning::Routine || self.topic == Topic::Shutdown || (self.is_noise && is_known)
-    }
-
+    /// A group `is_covered` if it only accompanied a start, a downtime or an election that is over.
     fn new(cluster: &Cluster, group: Group, is_covered: bool) -> Self {
+        // A start is also when a server reports damaged data, so the time alone does not make a line harmless.
+        let is_usual = matches!(group.meaning, Meaning::Symptom(_)) || accompanies_restarts(&group.quote);
+        let is_harmless = group.meaning == Meaning::Routine
+            || matches!(group.topic, Topic::Shutdown | Topic::Death)
+            || (is_covered && (is_usual || group.is_printed));
         Self {
             member: cluster.writer(&group).to_owned(),
-            is_by_other_program: cluster.is_by_other_program(&group),
-            is_noise: is_covered
-                && group.level != Level::Fatal
-                && !matches!(group.meaning, Meaning::Cause(_))
-                && group.kind() != Some(crate::insight::Kind::SlowDisk),
+            is_unexplained: !is_harmless && !cluster.is_by_other_program(&group),
             longest_ms: (group.longest > 0).then_some(group.longest / 1_000),
             other_program: group
                 .other_program
@@ -135,7 +127,6 @@ impl Complaint {
             text: group.quote,
             meaning: group.meaning,
             template: group.template,
-            topic: group.topic,
         }
     }
 }
@@ -189,13 +180,8 @@ impl Report {
             leader_id: cluster.strings.get(old.leader).to_owned(),
             elected_at: old.is_start_known.then_some(Time(old.first.at())),
             first_seen_at: Time(old.first.at()),
-            end: Ending::find(
-                cluster,
-                *old,
-                &leaderships[index + 1..],
-                timelines.open(old.leader).is_some_and(|it| it.reason != Reason::Unreachable),
-            )
-            .map(|ending| End::new(cluster, &ending, &contested)),
+            end: Ending::find(cluster, *old, &leaderships[index + 1..], timelines.is_gone(old.leader))
+                .map(|ending| End::new(cluster, &ending, &contested)),
         };
         let mut periods: Vec<Period> = leaderships.iter().enumerate().map(period).collect();
         let since = since.map_or(i64::MIN, |bound| bound.resolve(timelines.end));
@@ -204,8 +190,7 @@ impl Report {
         let writers: BTreeSet<Id> = own.iter().filter_map(|group| group.place.member).collect();
         let endings =
             writers.into_iter().map(|member| (member, findings::Ending::of(member, &own, &timelines))).collect();
-        let sources =
-            Sources { cluster, groups: &own, timelines: &timelines, periods: &periods, endings, noise: &noise, since };
+        let sources = Sources { cluster, groups: &own, timelines: &timelines, endings, noise: &noise, since };
         let all = sources.findings();
         let has_remark_first = all.first().is_some_and(|first| !first.is_fault());
         let (findings, remarks): (Vec<_>, Vec<_>) = all.into_iter().partition(Finding::is_fault);
@@ -230,8 +215,8 @@ impl Report {
                 .filter(|it| it.span().to >= since)
                 .map(|it| Absence {
                     from: Time(it.dated_start()),
-                    to: it.to.map(Time),
-                    to_is_estimate: !it.is_end_known,
+                    to: if it.is_end_known { it.to.map(Time) } else { None },
+                    to_is_estimate: false,
                     reason: it.reason,
                     planned: it.reason.is_planned(),
                 })
@@ -260,7 +245,13 @@ impl Report {
         periods.drain(..earlier);
         let trace =
             trace::lines(cluster, &timelines, &leaderships[earlier..], &periods, &findings, since, warnings.len());
+        let names_leader = !timelines.leaders.is_empty() || !periods.is_empty();
+        let is_quiet =
+            remarks.iter().all(|it| it.weight == Weight::Aside) && !complaints.iter().any(|it| it.is_unexplained);
+        let first = if has_remark_first { remarks.first() } else { findings.first() };
         let mut report = Self {
+            is_healthy: findings.is_empty() && is_quiet && names_leader && cluster.resets.is_empty(),
+            next_step: first.filter(|it| it.weight != Weight::Aside).map(|it| overview::sentence(&it.next_step)),
             library: cluster.raft.map(Library::name),
             findings,
             remarks,
@@ -270,12 +261,10 @@ impl Report {
             trace,
             leaderships: periods,
             summary: Vec::new(),
-            next_step: None,
-            is_healthy: false,
             has_local_times: false,
             warnings,
         };
-        summary::conclude(&mut report, &timelines);
+        report.summary = summary::summary(&report, cluster);
         report
     }
 }

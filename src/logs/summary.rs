@@ -1,95 +1,94 @@
-//! Writes the summary that follows a report's findings, and its next step.
+//! Writes the summary that follows a report's findings.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::causes::Cause;
-use super::downtime::{Reason, Timelines};
-use super::findings::{State, Weight, list};
-use super::report::{Period, Report};
-use super::text::{duration, wording};
+use super::downtime::Reason;
+use super::findings::list;
+use super::histories::{Change, Reset};
+use super::members::Cluster;
+use super::report::{Absence, Period, Report, Time};
+use super::text::wording;
 use crate::util::units::counted;
 
 pub(super) const OWN_LOGS_STEP: &str = "raft-tui's own nodes record their elections, handovers and restarts in a \
     journal: run `raft-tui journal -d DIR` on the data directory of each";
 
-pub(super) fn conclude(report: &mut Report, timelines: &Timelines) {
-    let remark = report.remarks.iter().find(|it| it.weight != Weight::Aside);
-    let names_leader = !timelines.leaders.is_empty() || !report.leaderships.is_empty();
-    report.is_healthy = report.findings.is_empty() && remark.is_none() && names_leader;
-    let first = report.findings.first();
-    let step = match remark {
-        Some(remark) if report.has_remark_first || first.is_none_or(|it| it.state != State::Ongoing) => {
-            Some(&remark.next_step)
-        }
-        _ => first.map(|it| &it.next_step),
-    };
-    report.next_step = step.map(|step| {
-        let (first, rest) = step.split_at(1);
-        format!("{}{rest}.", first.to_uppercase())
-    });
+pub(super) fn summary(report: &Report, cluster: &Cluster) -> Vec<String> {
+    let mut lines = Vec::new();
     if report.findings.is_empty() {
-        report.summary = vec![no_fault(report, names_leader)];
-        return;
+        lines.push(if report.is_healthy { "No fault found." } else { "No known fault." }.to_owned());
     }
-    report.summary = summarize(&report.leaderships);
-    // Only the winner of an election need log it.
-    if let Some(last) = report.leaderships.last().filter(|last| last.end.is_some())
-        && report.members.iter().filter(|member| member.has_log).count() > 1
-    {
-        report.summary.push(format!("These logs show no successor to {}.", last.leader));
+    lines.extend(downtimes(report));
+    lines.extend(cluster.resets.iter().map(|reset| of_reset(cluster, reset)));
+    lines.extend(elections(&report.leaderships));
+    match report.leaderships.last() {
+        Some(last) if last.end.is_none() => lines.push(format!("The last leader was {}.", last.leader)),
+        // Only the winner of an election need log it.
+        Some(last) if cluster.logged.len() > 1 => {
+            lines.push(format!("These logs show no successor to {}.", last.leader))
+        }
+        _ => {}
     }
-    // The reader may be looking for something newer than what is over.
-    if first.is_some_and(|it| it.state != State::Ongoing)
-        && let Some(last) = report.findings.iter().filter_map(|it| it.last_at).max()
-    {
-        let rest = duration((timelines.end - last.0) / 1_000 * 1_000);
-        report.summary.push(format!("The last fault was seen at {last}, and the logs continue for {rest}."));
-    }
+    lines
 }
 
-fn no_fault(report: &Report, names_leader: bool) -> String {
-    let unknown = report.complaints.iter().filter(|it| !it.is_harmless() && !it.is_by_other_program).count();
-    let mut parts = vec![match unknown {
-        0 if report.is_healthy => "No fault found".to_owned(),
-        0 => "No known fault".to_owned(),
-        _ => format!("No known fault, but {} may show one", counted(unknown, "message", "messages")),
-    }];
-    let mut by_outcome: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+/// Says what the lines show of a downtime. Those that ended badly have a finding.
+fn outcome(downtime: &Absence) -> Option<&'static str> {
+    Some(match (downtime.reason, downtime.to) {
+        (Reason::Removed, _) => "Removed from the cluster",
+        (Reason::Shutdown, Some(_)) => "Restarted cleanly",
+        (Reason::Shutdown, None) => "Shut down",
+        (Reason::Restart, _) => "Started again without a logged shutdown",
+        (Reason::Unreachable, Some(_)) => "Missed by peers for a time",
+        (Reason::Unreachable, None) => "Missed by peers, with no logged return",
+        (Reason::Fatal | Reason::Crash, _) => return None,
+    })
+}
+
+fn downtimes(report: &Report) -> Vec<String> {
+    let mut outcomes: BTreeMap<&str, (Time, BTreeSet<&str>)> = BTreeMap::new();
     for member in &report.members {
-        let outcome = match member.downtimes.last() {
-            Some(last) if last.reason == Reason::Removed => "left the cluster",
-            Some(last) if last.to.is_some() => "restarted cleanly",
-            Some(_) => "shut down",
-            None if member.has_log => continue,
-            None => "had no log here",
-        };
-        by_outcome.entry(outcome).or_default().insert(&member.name);
+        for downtime in &member.downtimes {
+            let Some(outcome) = outcome(downtime) else { continue };
+            let (latest, names) = outcomes.entry(outcome).or_insert((downtime.from, BTreeSet::new()));
+            *latest = downtime.from.max(*latest);
+            names.insert(&member.name);
+        }
     }
-    parts.extend(by_outcome.iter().map(|(outcome, names)| format!("{} {outcome}", list(names))));
-    match report.leaderships.last() {
-        Some(last) if last.end.is_none() => parts.push(format!("the last leader was {}", last.leader)),
-        Some(last) => parts.push(format!("these logs show no successor to {}", last.leader)),
-        None if names_leader => {}
-        None => parts.push("these logs name no leader".to_owned()),
+    let mut outcomes = Vec::from_iter(outcomes);
+    outcomes.sort_by_key(|(_, (latest, _))| Reverse(*latest));
+    outcomes
+        .iter()
+        .map(|(outcome, (latest, names))| format!("{outcome}: {} (last at {latest}).", list(names)))
+        .collect()
+}
+
+fn of_reset(cluster: &Cluster, reset: &Reset) -> String {
+    let (name, at) = (cluster.name(reset.member), Time(reset.at));
+    match reset.change {
+        Change::Cluster { old, new } => {
+            let [old, new] = [old, new].map(|id| cluster.strings.get(id));
+            format!("The cluster ID of {name} changed from {old} to {new} at {at}.")
+        }
+        Change::Term { old, new } => format!("{name} had reached term {old}, and started again in term {new} at {at}."),
     }
-    parts.join("; ") + "."
 }
 
 /// Counts the elections by cause and member.
-fn summarize(periods: &[Period]) -> Vec<String> {
-    let Some((_, replaced)) = periods.split_last() else { return Vec::new() };
+fn elections(periods: &[Period]) -> Option<String> {
+    let (_, replaced) = periods.split_last()?;
     let mut counts: BTreeMap<(Cause, &str), usize> = BTreeMap::new();
     for end in replaced.iter().filter_map(|period| period.end.as_ref()) {
         *counts.entry((end.cause, &end.member)).or_default() += 1;
     }
-    let mut counts: Vec<_> = counts.into_iter().collect();
+    let mut counts = Vec::from_iter(counts);
     counts.sort_by_key(|(_, count)| Reverse(*count));
     let total: usize = counts.iter().map(|(_, count)| count).sum();
-    let noun = if total == 1 { "election" } else { "elections" };
     let causes: Vec<_> = counts
         .iter()
         .map(|((cause, member), count)| format!("{count} after {} {member}", wording(*cause).summary))
         .collect();
-    if total == 0 { Vec::new() } else { vec![format!("{total} {noun}: {}.", causes.join(", "))] }
+    (total > 0).then(|| format!("{}: {}.", counted(total, "election", "elections"), causes.join(", ")))
 }

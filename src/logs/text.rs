@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::causes::Cause;
-use super::overview::Overview;
+use super::overview;
 use super::report::{End, Report, Time};
 use crate::model::narrate::describe_leaderless;
 use crate::util::text::utc_micros;
@@ -13,49 +13,25 @@ pub(super) struct Wording {
     pub label: &'static str,
     /// Goes between "after" and a member's name.
     pub summary: &'static str,
-    /// `{node}` stands for the member's name.
-    pub advice: &'static str,
 }
 
 pub(super) fn wording(cause: Cause) -> Wording {
-    let (label, summary, advice) = match cause {
-        Cause::SlowDisk => {
-            ("slow disk", "slow syncs on", "check the disk latency of {node}, and what else writes to that disk")
-        }
-        Cause::WriteError => ("write error", "a write error on", "check the disk of {node}"),
-        Cause::Crash => {
-            ("crash", "a crash of", "look for a panic, an OOM kill, a failed liveness probe or a reboot on {node}")
-        }
-        Cause::Down => ("down", "an outage of", "check the system log of {node} for why the server stopped"),
-        Cause::Stall => ("stall", "a stall of", "check {node} for CPU throttling, swapping, blocked I/O and VM pauses"),
-        Cause::LostQuorum => (
-            "lost quorum",
-            "a loss of contact between the majority and",
-            "check that the other members were running and not overloaded, then the network to and from {node}",
-        ),
-        Cause::MajorityDown => (
-            "majority down",
-            "an outage of the followers of",
-            "find out why the followers of {node} were down at the same time",
-        ),
-        Cause::HigherTerm => {
-            ("higher term", "a higher term from", "check the network and the load of {node}, and turn on pre-vote")
-        }
-        Cause::Restart => {
-            ("restart", "a restart of", "check the service manager's log on {node} for the reason of the restart")
-        }
-        Cause::Removed => ("removed", "the removal of", "if it was not planned, find out who removed {node}"),
-        Cause::Shutdown => ("shutdown", "a shutdown of", "if it was not planned, find out what stopped {node}"),
-        Cause::Transfer => {
-            ("transfer", "a transfer by", "if it was not planned, find out who asked {node} to step down")
-        }
-        Cause::Unknown => (
-            "unknown",
-            "an unexplained loss of",
-            "get the complete log of {node}, including the run before a restart, and its system log",
-        ),
+    let (label, summary) = match cause {
+        Cause::SlowDisk => ("slow disk", "slow syncs on"),
+        Cause::WriteError => ("write error", "a write error on"),
+        Cause::Crash => ("crash", "a crash of"),
+        Cause::Down => ("down", "an outage of"),
+        Cause::Stall => ("stall", "a stall of"),
+        Cause::LostQuorum => ("lost quorum", "a loss of contact between the majority and"),
+        Cause::MajorityDown => ("majority down", "an outage of the followers of"),
+        Cause::HigherTerm => ("higher term", "a higher term from"),
+        Cause::Restart => ("restart", "a restart of"),
+        Cause::Removed => ("removed", "the removal of"),
+        Cause::Shutdown => ("shutdown", "a shutdown of"),
+        Cause::Transfer => ("transfer", "a transfer by"),
+        Cause::Unknown => ("unknown", "an unexplained loss of"),
     };
-    Wording { label, summary, advice }
+    Wording { label, summary }
 }
 
 pub(super) fn duration(us: i64) -> String {
@@ -88,12 +64,8 @@ impl fmt::Display for End {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let overview = Overview::of(self);
-        for line in &overview.lines {
+        for line in overview::lines(self) {
             writeln!(f, "{line}")?;
-        }
-        if !overview.rest.is_empty() {
-            writeln!(f, "\n{}", overview.rest.join("\n"))?;
         }
         if self.leaderships.is_empty() {
             return Ok(());

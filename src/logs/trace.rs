@@ -13,6 +13,9 @@ use super::report::{Period, Time};
 use super::timeline::Leadership;
 use crate::util::units::counted;
 
+/// A `gap` that also ends a downtime.
+const UNKNOWN: &str = "unknown";
+
 #[derive(Debug, Serialize)]
 pub(crate) struct TraceLine {
     ev: &'static str,
@@ -102,22 +105,18 @@ pub(super) fn lines(
         let gone = line("leader_gone", leadership.leader, at, None);
         lines.push(TraceLine { why: Some(end.text.clone()), at_least_us: end.leaderless_us(), ..gone });
     }
-    for finding in findings
-        .iter()
-        .filter(|it| matches!(it.weight, Weight::Deadly | Weight::Cause | Weight::Symptom | Weight::Unknown))
-    {
+    for finding in findings.iter().filter(|it| it.weight < Weight::Unreachable || it.weight == Weight::Symptom) {
         if let Some(member) = members.iter().find(|it| finding.members.iter().any(|name| name == cluster.name(**it)))
             && let Some(episode) = finding.episodes.last()
         {
-            lines.push(TraceLine { why: Some(finding.text.clone()), ..line("note", *member, episode.from, None) });
+            // A shared recording has no quotes, so the kind stands for the line.
+            let text = format!("{} ({})", finding.text, finding.kind);
             if finding.state == State::Ongoing {
-                let why = Some(format!("still wrong when the logs end: {}", finding.text));
+                let why = Some(format!("still wrong when the logs end: {text}"));
                 lines.push(TraceLine { why, ..line("note", *member, timelines.end, None) });
             }
+            lines.push(TraceLine { why: Some(text), ..line("note", *member, episode.from, None) });
         }
-    }
-    for removed in timelines.downtimes.iter().filter(|it| it.was_removed) {
-        lines.push(line("member_removed", removed.member, removed.span().to, None));
     }
     for open in timelines.downtimes.iter().filter(|it| it.to.is_none()) {
         lines.push(TraceLine {
@@ -139,6 +138,9 @@ pub(super) fn lines(
         }
         _ => true,
     });
+    for line in lines.iter_mut().filter(|line| line.ev == UNKNOWN) {
+        line.ev = "gap";
+    }
     lines
 }
 
@@ -170,11 +172,12 @@ fn changes_of(cluster: &Cluster, timelines: &Timelines, member: Id, since: i64) 
             Reason::Shutdown | Reason::Removed => "stop",
             _ if downtime.began_as_planned && downtime.was_launched => "stop",
             Reason::Fatal | Reason::Crash => "crash",
-            Reason::Restart | Reason::Silent | Reason::Unreachable => "unreachable",
+            Reason::Restart | Reason::Unreachable => "unreachable",
         };
         changes.push(Change { ev, member, at: downtime.dated_start(), term: None });
         match downtime.to {
-            _ if downtime.was_removed => {}
+            // The complaints have ended, and nothing shows whether it returned or was removed.
+            Some(at) if !downtime.is_end_known => changes.push(Change { ev: UNKNOWN, member, at, term: None }),
             // The start is in the list already.
             _ if downtime.was_launched && ev != "unreachable" => {}
             Some(at) if ev == "unreachable" => changes.push(Change { ev: "reachable", member, at, term: None }),

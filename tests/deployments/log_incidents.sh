@@ -252,6 +252,12 @@ consul_unreadable_data() {
   cause "$F" 'permission denied'
 }
 
+native_killed() {
+  note killed "$F"; crash "$F"
+  sleep 40
+  cause "$L" "lost contact with n$F"
+}
+
 live_through() {
   local n
   [ "$1" != cleared-alarm ] || remember EXTRA '--quota-backend-bytes 4000000'

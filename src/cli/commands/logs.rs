@@ -23,8 +23,7 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui logs cp-1.log cp-2.log cp-3.log.gz
   raft-tui logs bundle.tar.gz --save incident.rtd
 
-Exit codes: 65 the logs have no warning, error or Raft message, or come from
-unrelated clusters.";
+Exit codes: 65 the input is no log, or comes from unrelated clusters.";
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 const BAR_CELLS: usize = 20;

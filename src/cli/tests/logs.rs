@@ -62,7 +62,7 @@ fn an_export_of_logs_does_not_suggest_that_a_lost_majority_works() {
 }
 
 #[test]
-fn an_export_of_logs_ends_a_downtime_at_the_members_removal() {
+fn an_export_of_logs_ends_a_downtime_with_the_complaints_about_it() {
     let directory = tempfile::tempdir().unwrap();
     let saved = directory.path().join("incident.rtd");
     let fixture = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/log-histories/vault-replaced");

@@ -1,22 +1,16 @@
-//! Works out when each member was down, whether that was planned, and whether it came back.
+//! Lists the starts and stops that each member's log shows, and the spans in which its peers could not reach it.
 //!
-//! `own` reads a member's starts, shutdowns and deaths from its own log. `missed` adds the times at
-//! which its peers could not reach it, and `removal` ends the downtime of a member that was removed.
-//!
-//! Healthy servers log little, so silence alone proves nothing: a member
-//! is down only if its log says so, or a peer's. A crash that no line shows is therefore missed.
+//! Healthy servers log little, so silence proves nothing. A crash that no line shows is therefore missed.
 
 mod missed;
 mod own;
-mod removal;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 
 use self::own::Life;
-pub(super) use self::removal::last_forced;
-use super::bursts::{RETRY, Span, joined};
+use super::bursts::{RETRY, Span};
 use super::complaints::Topic;
 use super::event::{Id, Kind, Library, SECOND};
 use super::groups::Group;
@@ -33,12 +27,10 @@ pub(super) enum Reason {
     Removed,
     /// It logged a panic or a fatal error.
     Fatal,
-    /// It started again without a shutdown, or systemd or the kernel saw it die.
+    /// systemd or the kernel saw it die.
     Crash,
-    /// It started again, and its log could not show a shutdown.
+    /// It started again, and its log shows no stop before that.
     Restart,
-    /// Its log ends without a shutdown, and its peers lost it after that.
-    Silent,
     /// Its peers could not reach it, and its own log does not say why.
     Unreachable,
 }
@@ -65,10 +57,6 @@ pub(super) struct Downtime {
     pub is_running: bool,
     /// Whether it began with a shutdown, whatever its later starts have made of `reason`.
     pub began_as_planned: bool,
-    /// Whether the member was removed instead of returning.
-    pub was_removed: bool,
-    /// The members that could not reach it.
-    pub witnesses: BTreeSet<Id>,
 }
 
 impl Downtime {
@@ -83,18 +71,11 @@ impl Downtime {
             was_launched: false,
             is_running: false,
             began_as_planned: reason.is_planned(),
-            was_removed: false,
-            witnesses: BTreeSet::new(),
         }
     }
 
     pub(super) fn span(&self) -> Span {
         Span { from: self.from, to: self.to.unwrap_or(i64::MAX) }
-    }
-
-    /// Whether the member's own log ends in a stop, or just ends.
-    pub(super) fn has_stopped(&self) -> bool {
-        self.reason != Reason::Unreachable && !self.is_running
     }
 
     /// The time in which others complain about it. Requests that were in flight still fail after its end.
@@ -116,11 +97,10 @@ pub(super) struct Timelines {
     pub downtimes: Vec<Downtime>,
     /// What the log of each member shows.
     pub lives: BTreeMap<Id, Life>,
-    /// When members waited for one that had yet to start for the first time.
-    pub founding: Vec<Span>,
     /// When each member was in contact with any other, and when with a leader, in order.
     contacts: BTreeMap<Id, Vec<i64>>,
     pub leaders: BTreeMap<Id, Vec<i64>>,
+    has_raft: bool,
     /// The time of the last line.
     pub end: i64,
     /// The times that each member's logs cover.
@@ -134,10 +114,10 @@ impl Timelines {
         let mut timelines = Self {
             downtimes: Vec::new(),
             lives: own::lives(cluster, groups),
-            founding: Vec::new(),
             contacts: contacts(cluster, groups, &ids, true),
             // Only the leader of hashicorp/raft connects to its peers.
             leaders: contacts(cluster, groups, &ids, cluster.raft == Some(Library::Hashicorp)),
+            has_raft: cluster.raft.is_some(),
             end: cluster.end(),
             covered: covered(cluster, groups),
         };
@@ -145,13 +125,8 @@ impl Timelines {
         for (member, life) in &mut lives {
             timelines.correct_return(*member, life);
         }
-        let misses = missed::collect(cluster, groups, &ids, &lives);
-        for (member, misses) in &misses {
-            timelines.add_misses(cluster, *member, lives.entry(*member).or_default(), misses);
-        }
-        for (member, life) in &mut lives {
-            let last_missed = misses.get(member).into_iter().flatten().map(|miss| miss.span.to).max();
-            timelines.end_with_removal(cluster, groups, life, last_missed);
+        for (member, misses) in missed::collect(cluster, groups, &ids) {
+            timelines.add_misses(member, lives.entry(member).or_default(), &misses);
         }
         timelines.downtimes.extend(lives.into_values().flat_map(|life| life.downtimes));
         timelines.downtimes.sort_by_key(|downtime| downtime.from);
@@ -185,8 +160,7 @@ impl Timelines {
             return false;
         };
         // A request that was in flight may fail a little after the return.
-        let since = at - RETRY / 2;
-        self.contact_after(peer, since).is_none() && self.start_after(peer, since).is_none()
+        self.return_after(peer, at - RETRY / 2).is_none()
     }
 
     /// Returns how long a member's log had run at a time.
@@ -214,6 +188,33 @@ impl Timelines {
         first_from(self.starts(member), time)
     }
 
+    pub(super) fn return_after(&self, member: Id, time: i64) -> Option<i64> {
+        [self.contact_after(member, time), self.start_after(member, time)].into_iter().flatten().min()
+    }
+
+    /// Whether a member's log has Raft messages, but only warnings. Its last line is then a complaint, even if the peer is back.
+    pub(super) fn may_lack_returns(&self, member: Id) -> bool {
+        self.has_raft && self.lives.get(&member).is_none_or(|life| !life.logs_information)
+    }
+
+    /// Returns when a member was shut down, if its log ends that way.
+    pub(super) fn planned_stop(&self, member: Id) -> Option<i64> {
+        self.open(member).and(self.lives.get(&member)?.planned_stop)
+    }
+
+    /// Whether a member's log ends with a fatal error or its death.
+    pub(super) fn has_died(&self, member: Id) -> bool {
+        let is_dead = |it: &Downtime| matches!(it.reason, Reason::Fatal | Reason::Crash) && !it.is_running;
+        self.open(member).is_some_and(is_dead) && self.planned_stop(member).is_none()
+    }
+
+    /// Whether a member's log ends in a stop, or before its peers began to miss it.
+    pub(super) fn is_gone(&self, member: Id) -> bool {
+        let last_line = self.lives.get(&member).filter(|life| life.logs_information).and_then(|life| life.last_line);
+        self.open(member)
+            .is_some_and(|it| it.reason != Reason::Unreachable || last_line.is_some_and(|at| at <= it.from + SECOND))
+    }
+
     pub(super) fn of_member(&self, member: Id) -> impl DoubleEndedIterator<Item = &Downtime> {
         self.downtimes.iter().filter(move |downtime| downtime.member == member)
     }
@@ -232,10 +233,6 @@ fn covered(cluster: &Cluster, groups: &[&Group]) -> BTreeMap<Option<Id>, Span> {
         *known = Span { from: known.from.min(span.from), to: known.to.max(span.to) };
     }
     spans
-}
-
-fn aftermaths(downtimes: &[Downtime]) -> Vec<Span> {
-    joined(downtimes.iter().map(Downtime::aftermath).collect(), 0)
 }
 
 fn first_from(times: &[i64], from: i64) -> Option<i64> {

@@ -47,12 +47,11 @@ pub(in crate::logs) struct Life {
     pub(super) downtimes: Vec<Downtime>,
     /// When it began to take part in Raft, without the starts that failed.
     pub starts: Vec<i64>,
-    /// Whether the log begins with a start, and whether the member had no data then.
-    pub(super) begins_with_start: bool,
-    pub(super) was_empty: bool,
+    /// When its latest run was asked to stop.
+    pub(super) planned_stop: Option<i64>,
     pub last_line: Option<i64>,
     /// The lines at the end of its log that show it looking for a leader.
-    pub seeking: Option<Span>,
+    pub(super) seeking: Option<Span>,
     /// Shutdowns, starts, returns and victories are information, which a log of warnings lacks.
     pub logs_information: bool,
     /// Whether its latest run has had a leader.
@@ -74,8 +73,6 @@ struct Run {
 struct Reader<'a> {
     member: Id,
     cluster: &'a Cluster,
-    /// Whether a shutdown would have left a line that is recognized.
-    logs_shutdowns: bool,
     /// Whether the process takes part as soon as it runs, as far as its log can tell.
     starts_at_launch: bool,
     life: Life,
@@ -117,14 +114,12 @@ fn mark_of_group(group: &Group, has_raft: bool) -> Option<Mark> {
 
 pub(super) fn lives(cluster: &Cluster, groups: &[&Group]) -> BTreeMap<Id, Life> {
     let has_raft = cluster.raft.is_some();
-    let is_known_product =
-        cluster.events.iter().any(|it| it.is(Kind::Banner)) || groups.iter().any(|it| it.topic == Topic::Start);
     let mut lives = BTreeMap::new();
     for &member in &cluster.logged {
         let groups: Vec<&Group> = groups.iter().copied().filter(|it| it.place.member == Some(member)).collect();
         let events = cluster.events.iter().filter(|event| event.is_by(member));
         let mut marks = Vec::new();
-        for event in events.clone() {
+        for event in events {
             marks.extend(mark_of_event(event, cluster.is_etcd()).map(|mark| (event.at(), mark)));
         }
         for group in &groups {
@@ -147,7 +142,6 @@ pub(super) fn lives(cluster: &Cluster, groups: &[&Group]) -> BTreeMap<Id, Life> 
         let mut reader = Reader {
             member,
             cluster,
-            logs_shutdowns: logs_information && is_known_product,
             starts_at_launch: !logs_information || (has_no_raft && !has_raft),
             life: Life { logs_information, ..Life::default() },
             run: Run::default(),
@@ -157,7 +151,6 @@ pub(super) fn lives(cluster: &Cluster, groups: &[&Group]) -> BTreeMap<Id, Life> 
         }
         reader.end_failed_run();
         let mut life = Life { has_joined: reader.run.has_joined, ..reader.life };
-        life.was_empty = events.clone().any(|event| event.is(Kind::Start) && event.fact.term == Some(0));
         life.last_line = groups.iter().filter_map(|group| group.latest.at()).chain(life.last_line).max();
         lives.insert(member, life);
     }
@@ -214,10 +207,16 @@ impl Reader<'_> {
     fn runs_at(&mut self, at: i64) {
         if let Some(downtime) = self.open().filter(|it| !it.was_launched && at > it.from + STOPPING) {
             downtime.to = Some(at);
+            self.life.planned_stop = None;
         }
     }
 
     fn launch(&mut self, at: i64) {
+        // A server may print its banner and also log it.
+        if self.run.launched.is_some_and(|launched| at < launched + SECOND) {
+            return;
+        }
+        self.life.planned_stop = None;
         let has_run = self.run.launched.or(self.run.last_active).is_some()
             || self.run.since.is_some_and(|since| at > since + STARTING);
         if has_run && self.open().is_none() {
@@ -239,7 +238,7 @@ impl Reader<'_> {
         {
             self.vanished_after(last_active);
         }
-        self.life.begins_with_start |= self.life.downtimes.is_empty();
+        self.life.planned_stop = None;
         // etcd is back only when it logs a leader.
         let is_back = !self.cluster.is_etcd() || self.starts_at_launch;
         if let Some(downtime) = self.open() {
@@ -252,13 +251,9 @@ impl Reader<'_> {
         self.run = Run { since: Some(at), launched: self.run.launched, ..Run::default() };
     }
 
-    /// Ends a run that logged no shutdown. That shows a crash only if a shutdown would have been
-    /// logged, and if the log does not begin in the middle of one.
+    /// Ends a run that logged no stop.
     fn vanished_after(&mut self, at: i64) {
-        let is_whole = self.run.launched.is_some() || !self.life.starts.is_empty() || !self.life.downtimes.is_empty();
-        let is_long = self.run.since.is_some_and(|since| at > since + FAILED_START);
-        let reason = if self.logs_shutdowns && (is_whole || is_long) { Reason::Crash } else { Reason::Restart };
-        self.life.downtimes.push(Downtime { is_start_known: false, ..Downtime::new(self.member, reason, at) });
+        self.life.downtimes.push(Downtime { is_start_known: false, ..Downtime::new(self.member, Reason::Restart, at) });
         self.run = Run::default();
     }
 
@@ -266,6 +261,11 @@ impl Reader<'_> {
         let run = std::mem::take(&mut self.run);
         let reason = if run.failed_at.is_some() { Reason::Fatal } else { reason };
         self.life.seeking = None;
+        match reason {
+            Reason::Shutdown | Reason::Removed => _ = self.life.planned_stop.get_or_insert(at),
+            Reason::Fatal => self.life.planned_stop = None,
+            _ => {}
+        }
         let limit = match reason {
             Reason::Fatal => FAILED_START,
             Reason::Shutdown if !run.has_joined => SECOND,

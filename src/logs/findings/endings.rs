@@ -19,6 +19,8 @@ const WORDS_MAX: usize = 3;
 const FLUSH: i64 = 2 * SECOND;
 /// A printed error may go on for this many lines.
 const ERROR_LINES: u64 = 10;
+/// How systemd and the kernel say that a process was killed.
+const KILLS: [&str; 4] = ["code=killed", "status=137", "oom-kill", "Killed process"];
 
 pub(in crate::logs) struct Ending<'a> {
     /// The messages from the last minute of the latest attempt, in order.
@@ -137,6 +139,13 @@ impl<'a> Ending<'a> {
     /// Returns the gravest of the last lines, and the very last if no line says why the process stopped.
     /// What a quiet member logged long before it `stopped` has nothing to do with that.
     pub(super) fn words(&self, stopped: Option<i64>) -> Vec<&'a Group> {
+        // A killed process had no time to say why.
+        let mut deaths: Vec<&Group> = self.lines.iter().copied().filter(|it| it.topic == Topic::Death).collect();
+        if self.error.is_none() && deaths.iter().any(|it| KILLS.iter().any(|text| it.quote.contains(text))) {
+            deaths.sort_by_key(|it| it.meaning);
+            deaths.truncate(WORDS_MAX - 1);
+            return deaths;
+        }
         let last = self.lines.iter().copied().rfind(|it| !it.is_by_supervisor);
         let recent = last.and_then(|it| it.latest.at()).max(stopped).map(|end| end - RETRY);
         let last = last.filter(|it| it.latest.at() >= recent);
@@ -149,7 +158,9 @@ impl<'a> Ending<'a> {
             let is_recent = group.latest.at() >= recent;
             let gravity = match group.topic {
                 _ if self.error.is_some_and(|error| std::ptr::eq(error, *group)) => Some(Gravity::Error),
-                Topic::Problem | Topic::Death if matches!(group.meaning, Meaning::Cause(_)) => Some(Gravity::Cause),
+                Topic::Problem | Topic::Death if is_recent && matches!(group.meaning, Meaning::Cause(_)) => {
+                    Some(Gravity::Cause)
+                }
                 _ if self.error.is_some() && group.is_part() => Some(Gravity::Part),
                 _ if is_final(group) => Some(Gravity::Final),
                 Topic::Death if !has_died => Some(Gravity::Death),

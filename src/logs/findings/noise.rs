@@ -16,8 +16,8 @@ pub(in crate::logs) struct Noise {
 
 impl Noise {
     pub(in crate::logs) fn of(timelines: &Timelines, periods: &[Period]) -> Self {
-        let mut past = timelines.founding.clone();
-        past.extend(timelines.downtimes.iter().filter(|it| it.to.is_some()).map(Downtime::aftermath));
+        let mut past: Vec<_> =
+            timelines.downtimes.iter().filter(|it| it.to.is_some()).map(Downtime::aftermath).collect();
         for (member, life) in &timelines.lives {
             for start in &life.starts {
                 let to = match timelines.contact_after(*member, *start) {

@@ -2,10 +2,10 @@
 
 use super::*;
 use crate::logs::entry::Level;
-use crate::logs::findings::{Finding, State};
+use crate::logs::findings::State;
 use crate::logs::groups::GROUPS_PER_LEVEL_MAX;
 use crate::logs::main_complaints;
-use crate::logs::overview::{Overview, ROWS, rows};
+use crate::logs::overview::{self, ROWS, rows};
 
 fn bundle(name: &str) -> Report {
     let path = fixture("../logged-faults").join(format!("{name}.tar.gz"));
@@ -13,7 +13,7 @@ fn bundle(name: &str) -> Report {
 }
 
 fn first_screen(report: &Report) -> String {
-    let lines = Overview::of(report).lines;
+    let lines = overview::lines(report);
     assert!(lines.iter().map(|line| rows(line)).sum::<usize>() <= ROWS, "{report}");
     lines.join("\n")
 }
@@ -21,25 +21,19 @@ fn first_screen(report: &Report) -> String {
 #[test]
 fn faults_of_real_servers_are_on_the_first_screen() {
     for (name, kind, texts) in [
-        ("wiped", "missing-data", &["m3 lacked entries", "has tried to start 3 times", "3x fatal"][..]),
-        ("quota", "no-space", &["NOSPACE", "ctl reclaim"]),
-        ("other-token", "other-cluster", &["cluster ID mismatch", "the cluster ID of m2 changed"]),
-        ("restored", "missing-data", &["the history of m1 started again"]),
-        ("forced", "other-cluster", &["m1 started with a forced membership"]),
+        ("wiped", Some("missing-data"), &["tocommit(", "has tried to start 3 times"][..]),
+        ("quota", Some("no-space"), &["NOSPACE", "ctl reclaim"]),
+        ("other-token", Some("other-cluster"), &["cluster ID mismatch", "The cluster ID of m2 changed"]),
+        ("restored", None, &["m1 had reached term"]),
+        ("forced", Some("other-cluster"), &["forcing restart"]),
     ] {
-        let report = bundle(&format!("{ETCD}-{name}"));
-        let screen = first_screen(&report);
-        assert!(report.findings[0].kind == kind && texts.iter().all(|text| screen.contains(text)), "{report}");
-        assert_eq!(report.members.len(), 3, "{report}");
-
-        // The same fault after a rolling restart, and after a crash that was repaired.
-        let later = bundle(&format!("{ETCD}-later-{name}"));
-        let is_new = |finding: &Finding| finding.kind == kind && finding.state != State::Over;
-        // After the restore, these logs end while m3 is still starting.
-        assert!(
-            is_new(&later.findings[usize::from(name == "restored")]) && first_screen(&later).contains(texts[0]),
-            "{later}"
-        );
+        // The same fault also follows a rolling restart, and a crash that was repaired.
+        for report in [bundle(&format!("{ETCD}-{name}")), bundle(&format!("{ETCD}-later-{name}"))] {
+            let screen = first_screen(&report);
+            assert!(texts.iter().all(|text| screen.contains(text)) && report.members.len() == 3, "{report}");
+            let is_first = |kind| report.findings[0].kind == kind && report.findings[0].state != State::Over;
+            assert!(kind.is_none_or(is_first), "{report}");
+        }
     }
 }
 
@@ -61,13 +55,13 @@ fn reclaiming_is_advised_only_while_the_alarm_is_raised() {
 fn a_history_that_starts_again_keeps_the_leaders_of_both() {
     for (name, leaderships) in [(format!("{ETCD}-restored"), 2), (format!("{NOMAD}-rebuilt"), 3)] {
         let report = bundle(&name);
-        assert!(report.findings[0].text.contains("started again") && report.warnings.is_empty(), "{report}");
+        assert!(first_screen(&report).contains("started again in term") && report.warnings.is_empty(), "{report}");
         assert_eq!((report.leaderships.len(), report.members.len()), (leaderships, 3), "{report}");
     }
 }
 
 #[test]
-fn unknown_messages_are_grouped_by_message_and_peer_in_every_layout() {
+fn unknown_messages_are_grouped_whatever_their_address_in_every_layout() {
     for layout in [
         "[7] 2026/01/01 10:00:0#.5 [ERR] TEXT",
         "2026-01-01 10:00:0#.5 E | store: TEXT",
@@ -84,12 +78,11 @@ fn unknown_messages_are_grouped_by_message_and_peer_in_every_layout() {
         };
         let report = analyze(&[(0..4).map(line).collect::<String>()]);
         let groups: Vec<_> = report.complaints.iter().map(|it| (it.level, it.count, it.peer.as_deref())).collect();
-        assert_eq!(
-            groups,
-            [(Level::Error, 1, Some("10.0.0.1:7000")), (Level::Error, 3, Some("10.0.0.0:7000"))],
-            "{layout}"
+        assert_eq!(groups, [(Level::Error, 4, None)], "{layout}");
+        assert!(
+            report.complaints[0].last_at.unwrap().to_string().contains("10:00:03") && report.findings.is_empty(),
+            "{report}"
         );
-        assert!(first_screen(&report).contains("10:00:00 to 10:00:02") && report.findings.is_empty(), "{report}");
     }
 }
 
@@ -100,8 +93,8 @@ fn a_panic_is_shown_after_more_messages_than_are_kept() {
         let word: String = number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'a')).collect();
         log.extend(["[WARN] trouble with ", &word, "\n"]);
     }
-    let screen = first_screen(&analyze(&[log + "panic: the end\n"]));
-    assert!(screen.contains("panic: the end") && screen.contains("3,005x"), "{screen}");
+    let report = analyze(&[log + "panic: the end\n"]);
+    assert!(first_screen(&report).contains("panic: the end") && report.complaints[1].count == 3_005, "{report}");
 }
 
 #[test]
@@ -162,7 +155,7 @@ fn the_worst_slow_request_is_quoted_and_one_short_delay_is_no_finding() {
         let lines = ["100.3ms", "6.7s", "156ms"].map(|took| layout.replace("TOOK", took) + "\n");
         let report = analyze(&[lines.concat()]);
         assert!(report.complaints[0].text.contains("6.7s") && report.complaints[0].line == 2, "{report}");
-        assert!(report.findings[0].text.ends_with("up to 6.7s"), "{report}");
+        assert!(report.findings[0].evidence[0].text.contains("6.7s"), "{report}");
         assert!(analyze(&lines[..1]).findings.is_empty());
     }
 }
@@ -197,16 +190,30 @@ fn advice_for_lost_data_prefers_an_intact_member_to_a_backup() {
 fn own_logs_lead_to_the_journal_and_not_back_to_why() {
     let line =
         |level: &str| format!("2027-01-04T10:00:00.000000Z  {level} raft_tui::transport: lost contact with n2\n");
-    for step in [analyze(&[line("WARN")]).next_step.unwrap(), try_analyze(&[line("INFO")]).unwrap_err().to_string()] {
-        assert!(step.contains("`raft-tui journal") && !step.contains("why"), "{step}");
+    for text in ["WARN", "INFO"].map(|level| analyze(&[line(level)]).to_string()) {
+        assert!(text.contains("`raft-tui journal") && !text.contains("why"), "{text}");
     }
 }
 
 #[test]
-fn own_logs_show_the_return_of_a_peer() {
-    let report = analyze(&[
-        "2027-01-04T10:00:05.0Z  WARN raft_tui::transport: lost contact with n3: 10.0.0.3:7001: Connection refused
-        2027-01-04T10:00:09.0Z  INFO raft_tui::transport: n3 is reachable again at 10.0.0.3:7001\n",
-    ]);
-    assert_eq!((report.findings[0].state, report.findings[0].proven), (State::Latest, true), "{report}");
+fn own_logs_miss_a_peer_until_they_show_its_return() {
+    let line = |time: &str, text: &str| format!("2027-01-04T{time}.0Z  {text}\n");
+    let mut log = line("10:00:05", "WARN raft_tui::tcp::peer: lost contact with n3: handshake with 10.0.0.3:7001: EOF");
+    log += &line("11:00:00", "INFO raft_tui::server: n1 takes a snapshot");
+    assert_eq!(analyze(&[&log]).findings[0].state, State::Ongoing);
+    log += &line("11:00:09", "INFO raft_tui::tcp::peer: n3 is reachable again at 10.0.0.3:7001");
+    assert!(analyze(&[log]).findings.is_empty());
+}
+
+#[test]
+fn one_error_about_many_clients_repeats() {
+    for clients in [5, 60, 250] {
+        let line = |client: i64| {
+            let time = utc_micros(NOW + 2 * client * SECOND);
+            format!("[7] {time} [ERR] 10.9.0.{client}:4{client:04} - cid:{client} - maximum connections exceeded\n")
+        };
+        let report = analyze(&[(0..clients).map(line).collect::<String>()]);
+        let first = &report.findings[0];
+        assert_eq!((first.state, first.evidence[0].count), (State::Ongoing, clients.cast_unsigned()), "{report}");
+    }
 }

@@ -136,31 +136,27 @@ fn a_known_fault_counts_at_any_level_unless_it_is_relayed() {
 }
 
 #[test]
-fn a_step_that_deletes_asks_for_why_first() {
-    let mut guarded = 0;
-    for fault in general_faults() {
-        let error = line(100, "ERROR", &format!("storage.raft: saw {} here", fault.patterns[0].replace('*', " ")));
-        let step = analyze(&[leading() + &error]).next_step.unwrap();
-        if ["delete", "replace", "reclaim", "free space on", "recover from"]
-            .iter()
-            .any(|verb| fault.step.contains(verb))
-        {
-            assert!(step.starts_with("Run `raft-tui why` before"), "{step}");
-            guarded += 1;
-        }
+fn a_killed_process_has_no_last_words_and_its_old_warning_gives_no_step() {
+    let journal = |second: i64, text: &str| format!("{} m1 {text}\n", utc_micros(NOW + second * SECOND));
+    for fault in general_faults().filter(|fault| fault.kind != crate::insight::Kind::Memory) {
+        let warning = format!("vault[7]: [WARN] storage.raft: saw {} here", fault.patterns[0].replace('*', " "));
+        let death = "vault.service: Main process exited, code=killed, status=9/KILL";
+        let report = analyze(&[journal(100, &warning) + &journal(130, &format!("systemd[1]: {death}"))]);
+        assert_eq!(report.findings[0].last_words, [death], "{report}");
+        assert_eq!(report.to_string().matches("Next:").count(), 1, "{report}");
     }
-    assert!(guarded >= 6);
 }
 
 /// etcd 3.7 logs neither that an alarm was raised nor that it was cleared.
 #[test]
 fn an_alarm_that_is_no_longer_mentioned_is_neither_said_to_last_nor_to_have_ended() {
     let refusals: String = (100..110).map(|second| line(second, "WARN", "etcdserver: no space")).collect();
-    for (end, state, proven) in [(110, State::Ongoing, true), (150, State::Ongoing, false), (200, State::Latest, false)]
+    for (end, state, has_step) in
+        [(110, State::Ongoing, true), (150, State::Unknown, true), (200, State::Unknown, false)]
     {
         let report = analyze(&[leading() + &refusals + &line(end, "INFO", "mvcc: finished compaction")]);
-        assert_eq!((report.findings[0].state, report.findings[0].proven), (state, proven), "{report}");
-        assert_eq!(report.to_string().contains("reclaim"), state == State::Ongoing, "{report}");
+        assert_eq!(report.findings[0].state, state, "{report}");
+        assert_eq!(report.to_string().contains("reclaim"), has_step, "{report}");
     }
 }
 
@@ -172,7 +168,7 @@ fn healthy_logs_without_information_show_no_crash_and_nothing_still_wrong() {
             log.split_inclusive('\n').filter(is_kept).collect::<String>()
         });
         let report = analyze(&logs);
-        assert!(report.findings.iter().all(|it| it.state != State::Ongoing || !it.proven), "{report}");
+        assert!(report.findings.iter().all(|it| it.state != State::Ongoing), "{report}");
         assert!(!serde_json::to_string(&report.members).unwrap().contains("crash"), "{report}");
     }
 }
@@ -182,14 +178,14 @@ fn the_latest_run_of_sealed_servers_says_so() {
     let logs = incident("vault-2.0.1-sealed")
         .map(|log| log.split_at(log.rfind("==> Vault server conf").unwrap()).1.to_owned());
     let report = analyze(&logs);
-    assert!(report.findings.iter().map(|it| it.kind).eq(["sealed"; 3]), "{report}");
-    assert!(report.next_step.as_ref().unwrap().starts_with("Unseal m1, m2 and m3"), "{report}");
+    let steps = ["m1", "m2", "m3"].map(|name| format!("if {name} is sealed, unseal it"));
+    assert!(report.findings.iter().map(|it| &it.next_step).eq(&steps), "{report}");
 }
 
 #[test]
 fn logs_that_name_no_leader_get_a_verdict() {
     let report = analyze(&[line(0, "WARN", "raft: the index looks odd")]);
-    assert!(report.summary[0].starts_with("No known fault") && report.summary[0].contains("no leader"), "{report}");
+    assert!(report.summary == ["No known fault."] && top(&report).contains("looks odd"), "{report}");
 }
 
 #[test]
@@ -254,28 +250,21 @@ fn nats_run(start: i64, last_words: &str) -> String {
 fn one_member_that_is_shut_down_again_and_again_is_a_loop() {
     let log: String = (0..4).map(|round| nats_run(40 * round, "Initiating Shutdown...")).collect();
     let report = analyze(&[log]);
-    assert!(report.findings.iter().any(|it| it.kind == "restarts" && it.text.contains("4 times")), "{report}");
+    assert!(report.findings.iter().any(|it| it.kind == "restarts" && it.evidence[0].count == 4), "{report}");
 }
 
 #[test]
-fn a_cluster_that_was_shut_down_is_quoted_without_a_fault() {
+fn a_shutdown_is_mentioned_and_is_no_fault() {
     let log = nats_run(0, "Initiating Shutdown...");
-    assert_eq!(analyze(&[&log]).findings[0].kind, "down");
-    let report = analyze(&[&log, &log]);
-    assert!(report.findings.is_empty() && top(&report).contains("Initiating Shutdown"), "{report}");
+    for report in [analyze(&[&log]), analyze(&[&log, &log])] {
+        assert!(report.findings.is_empty() && top(&report).contains("Shut down: m1"), "{report}");
+    }
 }
 
 #[test]
-fn a_downtime_that_has_ended_keeps_its_last_words() {
+fn a_panic_before_a_restart_is_quoted_as_over() {
     let report =
         analyze(&[nats_run(0, "Server is ready") + "panic: the moon is full\n" + &nats_run(40, "Server is ready")]);
     let first = &report.findings[0];
-    assert!(first.state == State::Latest && first.last_words == ["panic: the moon is full"], "{report}");
-}
-
-#[test]
-fn a_member_that_campaigns_until_its_log_ends_has_no_leader() {
-    let campaigns: String = (100..120).map(|second| line(second, "INFO", "b became pre-candidate at term 2")).collect();
-    let report = analyze(&[line(0, "INFO", "b elected leader a at term 2") + &campaigns]);
-    assert!(report.findings[0].kind == "no-leader" && report.findings[0].proven, "{report}");
+    assert!(first.state == State::Latest && first.evidence[0].text == "panic: the moon is full", "{report}");
 }

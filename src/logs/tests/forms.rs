@@ -130,13 +130,43 @@ fn two_clusters_are_not_merged() {
 
 #[test]
 fn unusable_input_says_what_was_expected() {
-    for (log, expected) in [
-        ("", "became leader at term"),
-        ("[INF] JetStream cluster new metadata leader", "found no warning"),
-        ("a became leader at term 2\n", "no timestamps"),
-    ] {
+    for (log, expected) in [("", "became leader at term"), ("a became leader at term 2\n", "no timestamps")] {
         assert!(try_analyze(&[log]).unwrap_err().to_string().contains(expected));
     }
+}
+
+#[test]
+fn information_alone_is_an_answer() {
+    for log in ["[INF] JetStream cluster new metadata leader", "2026-01-01T10:00:00Z [INFO] agent: Synced node info"] {
+        assert!(analyze(&[log]).to_string().contains("No fault found"));
+    }
+}
+
+#[test]
+fn a_panic_between_two_logs_is_quoted_without_a_name() {
+    let line = |second: u32, text: &str| format!("2026-01-01T10:00:{second}.5Z [INFO] {text}\n");
+    let log = line(10, "a became leader at term 2") + &line(30, "all is well") + "panic: the moon is full\n";
+    let report = analyze(&[log + &line(20, "b elected leader a at term 2") + &line(21, "all is well")]);
+    assert!(report.findings[0].members.is_empty() && report.to_string().contains("moon is full"), "{report}");
+    assert!(report.members.len() == 2 && report.members.iter().all(|it| it.downtimes.is_empty()), "{report}");
+}
+
+#[test]
+fn a_banner_that_names_another_server_begins_another_log() {
+    let run = |second: u32, name: &str| {
+        format!(
+            "[7] 2026/01/01 10:00:{second}.1 [INF] Starting nats-server\n[7] 2026/01/01 10:00:{second}.2 [INF]   Name: {name}\n"
+        )
+    };
+    let report = analyze(&[run(10, "one") + &run(20, "two") + &run(30, "two")]);
+    let starts: Vec<_> = report.members.iter().map(|it| (it.name.as_str(), it.runs.unwrap().starts)).collect();
+    assert_eq!(starts, [("one", 1), ("two", 2)], "{report}");
+}
+
+#[test]
+fn one_late_line_begins_no_other_log() {
+    let lines = [10, 30, 15, 31].map(|second| format!("2026-01-01T10:00:{second}.5Z [WARN] raft: something is odd\n"));
+    assert_eq!(analyze(&[lines.concat()]).members.len(), 1);
 }
 
 #[test]

@@ -27,11 +27,15 @@ fn the_lines_of_other_programs_are_listed_and_give_no_finding() {
 fn systemd_and_the_kernel_count_when_they_name_the_server() {
     for (tag, text) in [
         ("systemd[1]", "etcd.service: Failed with result 'oom-kill'."),
+        ("systemd[1]", "etcd-member@2.service: Failed with result 'oom-kill'."),
+        ("init.scope[1]", "snap.etcd.main.service: Failed with result 'oom-kill'."),
         ("kernel", "Out of memory: Killed process 1 (etcd)"),
     ] {
-        let report = journal(&format!("Mar 02 08:05:00 cp1 {tag}: {text}"));
-        assert_eq!(report.findings[0].kind, "memory", "{report}");
-        assert_eq!(report.findings[1].last_words, [text], "{report}");
+        for time in ["Mar 02 08:05:00", "Mär 02 08:05:00", "mars 02 08:05:00", "[ 1234.567890]", "1772438700.123456"] {
+            let report = journal(&format!("{time} cp1 {tag}: {text}"));
+            assert_eq!((report.findings[0].kind, report.findings[0].proven), ("memory", true), "{time}\n{report}");
+            assert_eq!(report.findings[0].last_words, [text], "{report}");
+        }
     }
 }
 

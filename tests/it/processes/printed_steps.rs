@@ -88,9 +88,14 @@ fn logs_show_the_loss_and_the_return_of_a_peer_and_lead_to_the_journal() {
     let mut nodes = start_with_data();
     nodes.kill(3);
     until("a warning", || nodes.log(1).contains("lost contact with n3"));
+    let lost = nodes.log(1);
     nodes.restart(3);
     until("its return", || nodes.log(1).contains("n3 is reachable again"));
-    std::fs::write(nodes.path("copy.log"), nodes.log(1)).unwrap();
-    let report = finish(clean_command(PROGRAM).arg("logs").arg(nodes.path("copy.log")));
-    assert!(report.contains_all(&["lost contact with n3", "`raft-tui journal -d DIR`"]), "{report:?}");
+
+    for (log, is_lost) in [(lost, true), (nodes.log(1), false)] {
+        std::fs::write(nodes.path("copy.log"), log).unwrap();
+        let report = finish(clean_command(PROGRAM).arg("logs").arg(nodes.path("copy.log")));
+        assert_eq!(report.contains_all(&["Still wrong", "lost contact with n3"]), is_lost, "{report:?}");
+        assert!(report.contains_all(&["`raft-tui journal -d DIR`"]), "{report:?}");
+    }
 }

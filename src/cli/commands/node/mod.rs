@@ -135,9 +135,13 @@ fn serve(mut settings: Settings, arguments: &NodeArguments) -> anyhow::Result<Ex
         let this_run = ThisRun { number, program, command_line, arguments, config, addresses, shutdown };
         host.node().set_process(Arc::new(this_run));
         let banner = format!("raft-tui node {id} of cluster {cluster}: peers on {peers}, consoles on {consoles}");
-        print_stderr(&banner);
+        // A log on standard error would repeat what is printed there.
+        let logs_to_stderr = telemetry::is_stderr(&log_file);
+        if !(logs_to_stderr && tracing::enabled!(tracing::Level::INFO)) {
+            print_stderr(&banner);
+        }
         tracing::info!("{banner}");
-        print_warnings(&host);
+        print_warnings(&host, logs_to_stderr);
         service::notify(&format!("READY=1\nSTATUS={banner}"));
         if is_first_run && let Some(file) = &ready_file {
             write_ready_file(file, &host, monitoring.as_ref(), id.0)
@@ -198,9 +202,11 @@ async fn start_monitoring(host: Host) -> anyhow::Result<(Host, Option<Monitoring
     Ok((host, monitoring))
 }
 
-fn print_warnings(host: &Host) {
+fn print_warnings(host: &Host, logs_to_stderr: bool) {
     for warning in host.warnings() {
-        print_stderr(&format!("raft-tui: {warning}"));
+        if !(logs_to_stderr && tracing::enabled!(tracing::Level::WARN)) {
+            print_stderr(&format!("raft-tui: {warning}"));
+        }
         tracing::warn!("{warning}");
     }
     if let Some(instructions) = host.join_instructions() {

@@ -23,7 +23,7 @@ fn first_screen(text: &str) -> String {
     screen
 }
 
-fn problems(files: &[File], fragment: &str) -> Vec<String> {
+pub(super) fn problems(files: &[File], fragment: &str) -> Vec<String> {
     let screen = match report(files) {
         Ok(report) => first_screen(&report.to_string()),
         Err(error) => return vec![format!("the logs are refused: {error}")],

@@ -55,6 +55,7 @@ pub(super) fn plain(excerpt: &Excerpt) -> Vec<File> {
 fn tagged(excerpt: &Excerpt, log: &Log) -> Vec<Line> {
     let program = match excerpt.set.product.as_str() {
         "nats" => "nats-server",
+        "native" => "raft-tui",
         "openbao" => "bao",
         product => product,
     };

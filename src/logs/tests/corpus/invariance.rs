@@ -36,12 +36,13 @@ const BANNERS: [&str; 7] = [
 fn present(set: &Set, files: &[File]) -> BTreeSet<String> {
     let document = document(files);
     let mut claims = BTreeSet::new();
-    for finding in document.findings.iter().filter(|finding| finding.is_ongoing() && finding.proven) {
+    for finding in document.findings.iter().filter(|finding| finding.is_ongoing()) {
         let members: BTreeSet<_> = finding.members.iter().map(|name| common_name(set, name)).collect();
         claims.insert(format!("ongoing {} in {}", finding.kind, Vec::from_iter(members).join(" ")));
     }
     for member in &document.members {
-        for downtime in member.downtimes.iter().filter(|downtime| downtime.to.is_none()) {
+        // Without an end, what peers saw may last or may be unknown. If it lasts, it is a finding.
+        for downtime in member.downtimes.iter().filter(|it| it.to.is_none() && it.reason != "unreachable") {
             claims.insert(format!("{} is down ({})", common_name(set, &member.name), downtime.reason));
         }
     }
@@ -49,7 +50,7 @@ fn present(set: &Set, files: &[File]) -> BTreeSet<String> {
 }
 
 /// A prefix or an earlier line may give a member a better name, which is no other claim.
-fn common_name(set: &Set, name: &str) -> String {
+pub(super) fn common_name(set: &Set, name: &str) -> String {
     set.identify(name).map_or_else(|| name.to_owned(), |member| format!("m{member}"))
 }
 
@@ -70,7 +71,7 @@ fn differences(excerpt: &Excerpt, original: &[File], variant: &[File]) -> Vec<St
 }
 
 /// Returns all logs together and each alone, at the turning points of each set.
-fn excerpts() -> Vec<Excerpt<'static>> {
+pub(super) fn excerpts() -> Vec<Excerpt<'static>> {
     let mut excerpts = Vec::new();
     for set in SETS.iter() {
         for cut in set.turning_points() {

@@ -5,9 +5,12 @@
 
 mod first_screen;
 mod forms;
+mod healthy;
 mod invariance;
+mod joined;
 mod sets;
 mod soundness;
+mod stops;
 mod truth;
 
 use std::fmt::Display;
@@ -41,6 +44,7 @@ struct Document {
 struct Member {
     name: String,
     id: String,
+    starts: Option<u64>,
     downtimes: Vec<Downtime>,
 }
 
@@ -48,7 +52,6 @@ struct Member {
 struct Downtime {
     from: Time,
     to: Option<Time>,
-    to_is_estimate: bool,
     reason: String,
 }
 
@@ -56,8 +59,6 @@ struct Downtime {
 struct Finding {
     kind: String,
     state: String,
-    /// If this is false, the report says that the logs cannot tell the state.
-    proven: bool,
     members: Vec<String>,
     /// Only quoted in failures.
     text: String,

@@ -157,7 +157,7 @@ impl Set {
     pub(super) fn identify(&self, name: &str) -> Option<usize> {
         let stem = name.split(['.', ':']).next()?;
         for member in MEMBERS {
-            let is_named = stem == format!("m{member}") || stem == format!("v{member}");
+            let is_named = ["m", "n", "v"].iter().any(|letter| stem == format!("{letter}{member}"));
             if is_named || name.starts_with(&format!("10.9.0.{member}")) {
                 return Some(member);
             }

@@ -25,7 +25,6 @@ fn is_unhealthy(state: State) -> bool {
 /// Whether a member in this state may have a downtime with this reason.
 fn explains(state: State, reason: &str) -> bool {
     match reason {
-        // A start that fails is followed by another without a shutdown, which is what a crash is documented to mean.
         "crash" => matches!(state, State::Killed | State::Failing),
         "fatal" => matches!(state, State::Failing | State::Removed),
         "shutdown" => matches!(state, State::Stopped | State::Restarting | State::Removed),
@@ -87,8 +86,9 @@ impl Judge<'_> {
             return Some("did not happen");
         }
         match downtime.to {
-            Some(to) if !downtime.to_is_estimate && self.stays_down(member, to.0) => Some("was not back"),
-            None if self.is_healthy(member) && !self.is_missed_by_a_faulty_peer(downtime) => Some("is healthy"),
+            Some(to) if self.stays_down(member, to.0) => Some("was not back"),
+            // Nothing need show the end of what peers saw.
+            None if self.is_healthy(member) && downtime.reason != "unreachable" => Some("is healthy"),
             _ => None,
         }
     }
@@ -103,11 +103,6 @@ impl Judge<'_> {
             }
         }
         downtime.reason == "unreachable" && self.may_anyone_miss_peers(from, to)
-    }
-
-    /// To a member that is cut off, its healthy peers really are unreachable.
-    fn is_missed_by_a_faulty_peer(&self, downtime: &Downtime) -> bool {
-        downtime.reason == "unreachable" && self.may_anyone_miss_peers(self.end - SETTLING, self.excerpt.cut)
     }
 
     fn may_anyone_miss_peers(&self, from: i64, to: i64) -> bool {
@@ -144,7 +139,7 @@ impl Judge<'_> {
         if is_relayed && STORAGE_KINDS.contains(&finding.kind.as_str()) {
             return Some("is another service's fault");
         }
-        if !finding.proven {
+        if finding.state == "unknown" {
             return None;
         }
         if finding.is_ongoing() {

@@ -1,0 +1,81 @@
+//! Logs that are joined in any order say what the separate files say, or less.
+
+use std::collections::BTreeSet;
+
+use super::forms::{self, File};
+use super::sets::{Excerpt, SETS, Set};
+use super::{MEMBERS, SECOND, Tally, clock, document};
+use crate::util::sweep::sample;
+
+const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
+
+/// Something that a report says about a member, which is `None` if the report does not identify it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Claim {
+    member: Option<usize>,
+    text: String,
+}
+
+fn claims(set: &Set, files: &[File]) -> BTreeSet<Claim> {
+    let document = document(files);
+    let mut claims = BTreeSet::new();
+    for finding in document.findings.iter().filter(|finding| finding.is_ongoing()) {
+        for name in &finding.members {
+            claims.insert(Claim { member: set.identify(name), text: format!("logs an ongoing {}", finding.kind) });
+        }
+    }
+    for entry in &document.members {
+        let member = set.identify(&entry.name).or_else(|| set.identify(&entry.id));
+        claims.extend((1..=entry.starts.unwrap_or(0)).map(|count| Claim { member, text: format!("start {count}") }));
+        // A log that lacks a line may show only the next start, or only what its peers saw.
+        for downtime in entry.downtimes.iter().filter(|it| !["unreachable", "restart"].contains(&it.reason.as_str())) {
+            claims.insert(Claim { member, text: format!("{} at {}", downtime.reason, clock(downtime.from.0)) });
+        }
+    }
+    claims
+}
+
+fn excerpts() -> Vec<Excerpt<'static>> {
+    let mut excerpts = Vec::new();
+    for set in SETS.iter() {
+        for cut in set.turning_points() {
+            let whole = set.excerpt(&MEMBERS, cut);
+            excerpts.extend([whole.clone().since(cut - 20 * SECOND), whole]);
+        }
+    }
+    excerpts
+}
+
+#[test]
+fn joined_logs_say_no_more_than_the_separate_files() {
+    let mut cases = Vec::new();
+    for (index, excerpt) in excerpts().into_iter().enumerate() {
+        cases.push((excerpt, ORDERS[index / 2 % 6], index % 7 == 0));
+    }
+    for set in SETS.iter() {
+        cases.extend(ORDERS.map(|order| (set.excerpt(&MEMBERS, set.end()), order, false)));
+    }
+
+    let mut tally = Tally::default();
+    for (excerpt, order, has_headings) in sample(61, cases) {
+        let files = forms::plain(&excerpt);
+        let mut text = String::new();
+        for file in order.map(|index| &files[index]) {
+            if has_headings {
+                text.extend(["==> ", &file.name, " <==\n"]);
+            }
+            text += &file.text;
+        }
+        let separate = claims(excerpt.set, &files);
+        let mut problems = Vec::new();
+        for claim in claims(excerpt.set, &[File { name: "-".to_owned(), text }]) {
+            let is_known =
+                |it: &Claim| it.text == claim.text && it.member.zip(claim.member).is_none_or(|(a, b)| a == b);
+            if !separate.iter().any(is_known) {
+                problems.push(format!("gained: {claim:?}"));
+            }
+        }
+        tally.add(format!("{excerpt}, in the order {order:?}, headings: {has_headings}"), &problems);
+    }
+    tally.finish("joined logs");
+}
