@@ -47,6 +47,11 @@ pub type Concerns = BTreeMap<String, Concern>;
 pub type PlanResult = Result<(Plan, Box<dyn StepRunner>), PlanError>;
 
 pub trait PlannedOperation {
+    /// Whether the plan is safe only with the findings that take time to show, such as a slow disk.
+    fn needs_watching(&self) -> bool {
+        true
+    }
+
     /// Inspects the cluster, and returns a plan and the runner for its steps.
     fn plan(&self, options: EngineOptions, concerns: Concerns) -> BoxFuture<'_, PlanResult>;
 }

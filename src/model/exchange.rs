@@ -178,6 +178,8 @@ pub enum ControlReply {
     Backup(BackupPart),
     /// The newest entries of the node's event journal.
     Journal(Box<JournalPart>),
+    /// The node has sent the state that `ControlRequest::Report` asked for.
+    Reported,
 }
 
 impl From<ClientOutcome> for ControlReply {

@@ -142,6 +142,9 @@ pub struct Polling {
     /// Whether `warning` is only advice about a setting, which a diagnosis leaves out.
     #[serde(skip)]
     pub is_about_setting: bool,
+    /// Whether its disk has been slow at some time. Only a second reading shows whether it still is.
+    #[serde(skip)]
+    pub has_had_slow_syncs: bool,
 }
 
 /// The status of one API call that is used to poll a member.

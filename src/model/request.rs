@@ -93,6 +93,8 @@ pub enum ControlRequest {
     CheckReturn,
     /// Starts a node that a fault keeps down. It has no effect on a running node.
     Restart,
+    /// Asks for a state that is newer than this request. That state arrives before the reply.
+    Report,
 }
 
 /// Something that a demonstration needs a node to do now.

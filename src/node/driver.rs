@@ -458,6 +458,10 @@ impl<A: Responder> Driver<A> {
         {
             return responder.answer(outcome);
         }
+        if matches!(request, ClientRequest::Report) {
+            self.publish();
+            return responder.answer(super::ClientOutcome::Value { index: Index::ZERO, reply: bytes::Bytes::new() });
+        }
         let ClientRequest::InSession(SessionRequest::Submit { stamp, command }) = request else {
             return inputs.push(self.responders.add_request(request, responder, None));
         };

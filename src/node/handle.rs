@@ -150,6 +150,8 @@ pub(crate) enum ClientRequest {
     /// index.
     Freeze(mpsc::Sender<FrozenState>),
     Nudge(Nudge),
+    /// Publish a report now. The driver answers this by itself.
+    Report,
 }
 
 impl ClientRequest {
@@ -163,7 +165,7 @@ impl ClientRequest {
             Self::ChangeMembers { changes, decided_on } => {
                 NodeInput::ChangeMembers { ticket, changes, decided_on: Some(decided_on) }
             }
-            Self::Barrier => NodeInput::Barrier(ticket),
+            Self::Barrier | Self::Report => NodeInput::Barrier(ticket),
             Self::ReadLocal(query) => NodeInput::ReadLocal { ticket, query },
             Self::Nudge(nudge) => NodeInput::Nudge(ticket, nudge),
             Self::Freeze(to) => return (NodeInput::Freeze(ticket), Some(to)),

@@ -19,9 +19,11 @@ use crate::raft::{
     Cause, Configuration, Digest, Epoch, Event, EventKind, HardState, Index, LogPosition, LogVersion, MessageKind,
     NodeId, Role, Status, Term, TermRun,
 };
+use crate::util::input::TRACES;
 use crate::util::labels::LABELED;
 use crate::util::text::sanitize_str;
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime, UnixTime};
+use crate::util::units::exact_size;
 
 /// The latest accepted time, about 285 years. Arithmetic on times up to this cannot overflow.
 const TIME_MAX_US: u64 = 1 << 53;
@@ -36,8 +38,12 @@ const VIEW_INTERVAL_US: u64 = 2_000;
 const MESSAGE_RETENTION: ClusterDuration = ClusterDuration::from_millis(500);
 
 /// Returns a key that matches a message's `send` line with its `recv` line.
-fn key(message: &ReadMessage, from: NodeId, to: NodeId) -> String {
-    message.id.clone().unwrap_or_else(|| format!("{from}>{to} {} {}", message.r#type, message.term))
+fn key(message: &ReadMessage, from: NodeId, to: NodeId) -> u64 {
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    match &message.id {
+        Some(id) => hasher.hash_one(id),
+        None => hasher.hash_one((from.0, to.0, &message.r#type, message.term)),
+    }
 }
 
 /// The fields that only a replay reads, and those whose absence it must tell from zero.
@@ -53,18 +59,61 @@ struct Stated {
     at_least_us: Option<u64>,
 }
 
-#[derive(Debug)]
 struct Line {
     read: ReadLine,
     stated: Stated,
-    /// The safety violation that the line caused.
-    violation: Option<String>,
 }
 
-/// The parsed trace lines of one cluster.
+impl Line {
+    fn parse(text: &str) -> Result<Self, String> {
+        let read: ReadLine = serde_json::from_str(text).map_err(|error| describe_error(&error))?;
+        let stated: Stated = serde_json::from_str(text).map_err(|error| describe_error(&error))?;
+        if read.at_us > TIME_MAX_US || stated.unix_us > Some(TIME_MAX_US) {
+            return Err("the time is too large: `at_us` and `unix_us` are in microseconds".to_owned());
+        }
+        Ok(Self { read, stated })
+    }
+}
+
+/// The time of a line, and where its text is. The lines of one time sort in the order in which they were added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    at_us: u64,
+    start: u32,
+    end: u32,
+}
+
+/// A value, and the earliest line that states it.
+type Earliest<T> = Option<(Place, T)>;
+
+fn keep_earliest<T>(known: &mut Earliest<T>, place: Place, value: T) {
+    if known.as_ref().is_none_or(|(earliest, _)| place < *earliest) {
+        *known = Some((place, value));
+    }
+}
+
+/// What must be known about a node before the first line is played.
+#[derive(Debug, Default)]
+struct Introduction {
+    /// Whether it has never run before.
+    is_new: Earliest<bool>,
+    name: Earliest<String>,
+}
+
+/// The trace lines of one cluster. They are kept as text, which is a tenth of their parsed size.
 #[derive(Debug, Default)]
 pub(crate) struct Traces {
-    lines: Vec<Line>,
+    text: String,
+    places: Vec<Place>,
+    /// The nodes that write a line or are named in one, by their number.
+    nodes: BTreeMap<NodeId, Introduction>,
+    /// The key and the time of each message that was received, and where its line begins.
+    arrivals: BTreeSet<(u64, u64, u32)>,
+    unix_us: Earliest<u64>,
+    has_messages: bool,
+    has_epochs: bool,
+    /// The first safety violation, and the line that caused it.
+    violation: Earliest<String>,
     /// The title of the recording.
     pub name: Option<String>,
 }
@@ -99,50 +148,57 @@ fn describe_error(error: &serde_json::Error) -> String {
 }
 
 impl Traces {
-    /// Parses and adds a trace line. Returns an error message if the line is invalid.
+    /// Adds a trace line. Returns an error message if the line is invalid.
     pub(crate) fn add_line(&mut self, text: &str) -> Result<(), String> {
-        let line: ReadLine = serde_json::from_str(text).map_err(|error| describe_error(&error))?;
-        let stated: Stated = serde_json::from_str(text).map_err(|error| describe_error(&error))?;
-        if line.at_us > TIME_MAX_US || stated.unix_us > Some(TIME_MAX_US) {
-            return Err("the time is too large: `at_us` and `unix_us` are in microseconds".to_owned());
+        let Line { read, stated } = Line::parse(text)?;
+        let number = read.node.parse::<NodeId>().map_err(|_| "invalid node name: expected n1, n2 and so on")?;
+        if (self.text.len() + text.len()) as u64 > TRACES.bytes {
+            let limit = exact_size(TRACES.bytes);
+            return Err(format!("the traces exceed {limit}, the limit for a replay; `raft-tui trace check` has none"));
         }
-        if line.node.parse::<NodeId>().is_err() {
-            return Err("invalid node name: expected n1, n2 and so on".to_owned());
+        let start = self.text.len() as u32;
+        self.text += text;
+        let place = Place { at_us: read.at_us, start, end: self.text.len() as u32 };
+        self.places.push(place);
+
+        let node = self.nodes.entry(number).or_default();
+        keep_earliest(&mut node.is_new, place, read.ev == "boot" && read.epoch == 1);
+        if let Some(name) = stated.name.filter(|name| !name.is_empty()) {
+            keep_earliest(&mut node.name, place, name);
         }
-        self.lines.push(Line { read: line, stated, violation: None });
+        if let Some(peer) = peer(&read) {
+            self.nodes.entry(peer).or_default();
+        }
+
+        if let Some(unix_us) = stated.unix_us {
+            keep_earliest(&mut self.unix_us, place, unix_us);
+        }
+        if let ("recv", Some(message), Some(ReadFrom::Node(from))) = (read.ev.as_str(), &read.m, &read.from)
+            && let Ok(from) = from.parse()
+        {
+            self.arrivals.insert((key(message, from, number), read.at_us, start));
+        }
+        self.has_messages |= read.m.is_some();
+        self.has_epochs |= read.epoch > 0;
         Ok(())
     }
 
-    /// Attaches a safety violation to the most recently added line.
+    /// Attaches the first safety violation to the most recently added line.
     pub(crate) fn mark_violation(&mut self, evidence: String) {
-        if let Some(Line { violation, .. }) = self.lines.last_mut() {
-            violation.get_or_insert(evidence);
+        if let Some(place) = self.places.last() {
+            self.violation.get_or_insert((*place, evidence));
         }
     }
 
     /// Converts the collected trace lines into a recording.
     pub(crate) fn into_recording(mut self) -> Recording {
-        // The sort must be stable to preserve the order of a node's lines with equal timestamps.
-        self.lines.sort_by_key(|line| line.read.at_us);
-        let has_messages = self.lines.iter().any(|line| line.read.m.is_some());
-        // Clock times are derived from the pace, so they would be wrong in slow motion.
-        let is_slowed = has_messages && self.lines.iter().all(|line| line.stated.unix_us.is_none());
-        let mut arrivals: BTreeMap<String, Vec<u64>> = BTreeMap::new();
-        for line in self.lines.iter().rev().map(|line| &line.read).filter(|line| line.ev == "recv") {
-            if let (Some(message), Some(ReadFrom::Node(from))) = (&line.m, &line.from)
-                && let (Ok(from), Ok(to)) = (from.parse(), line.node.parse())
-            {
-                arrivals.entry(key(message, from, to)).or_default().push(line.at_us);
-            }
-        }
-        let mut cluster = Cluster::new(
-            self.name.unwrap_or_else(|| "traces".into()),
-            &self.lines,
-            arrivals,
-            if is_slowed { SLOWDOWN } else { 1 },
-        );
-        for line in &self.lines {
-            cluster.apply_line(line);
+        self.places.sort_unstable();
+        let mut cluster = Cluster::new(&mut self);
+        for place in &self.places {
+            // It has been parsed before, so this cannot fail.
+            let Ok(line) = Line::parse(&self.text[place.start as usize..place.end as usize]) else { continue };
+            let violation = self.violation.take_if(|(cause, _)| cause == place);
+            cluster.apply_line(&line, violation.map(|(_, evidence)| evidence));
         }
         cluster.record_view(u64::MAX);
         cluster.recorder.recording()
@@ -158,9 +214,8 @@ struct Cluster {
     wall_clock: Option<(u64, u64)>,
     /// The leader of each term, until it steps down or restarts.
     leaders: BTreeMap<Term, NodeId>,
-    /// The times at which messages arrived, latest first. Each message is identified by the result
-    /// of `key`.
-    arrivals: BTreeMap<String, Vec<u64>>,
+    /// Those of [`Traces::arrivals`] whose message has not been sent yet.
+    arrivals: BTreeSet<(u64, u64, u32)>,
     recorder: SessionRecorder,
     slowdown: u64,
     now_us: u64,
@@ -171,36 +226,32 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn new(name: String, lines: &[Line], arrivals: BTreeMap<String, Vec<u64>>, slowdown: u64) -> Self {
+    fn new(traces: &mut Traces) -> Self {
         let mut nodes = BTreeMap::new();
-        for Line { read, stated, .. } in lines {
-            let Ok(number) = read.node.parse() else { continue };
-            let is_new = read.ev == "boot" && read.epoch == 1;
-            let node = nodes.entry(number).or_insert_with(|| TracedNode::new(number, is_new));
-            if let Some(name) = stated.name.as_deref().filter(|name| node.label.is_none() && !name.is_empty()) {
+        for (&number, Introduction { is_new, name }) in &traces.nodes {
+            let mut node = TracedNode::new(number, is_new.is_some_and(|(_, is_new)| is_new));
+            if let Some((_, name)) = name {
                 node.set_name(name);
             }
+            nodes.insert(number, node);
         }
-        let peers: BTreeSet<NodeId> = lines.iter().filter_map(|line| peer(&line.read)).collect();
-        for number in peers {
-            nodes.entry(number).or_insert_with(|| TracedNode::new(number, false));
-        }
+        // Clock times are derived from the pace, so they would be wrong in slow motion.
+        let is_slowed = traces.has_messages && traces.unix_us.is_none();
         // The repair instructions for raft-tui's nodes do not apply to other implementations.
-        let is_native = lines.iter().any(|line| line.read.epoch > 0);
-        let engine = if is_native {
+        let engine = if traces.has_epochs {
             EngineInfo::native()
         } else {
             EngineInfo { name: EngineInfo::TRACED.into(), procedures: Vec::new() }
         };
         Self {
-            name,
+            name: traces.name.take().unwrap_or_else(|| "traces".into()),
             nodes,
             engine: Arc::new(engine),
-            wall_clock: lines.iter().find_map(|line| Some((line.read.at_us, line.stated.unix_us?))),
+            wall_clock: traces.unix_us.map(|(place, unix_us)| (place.at_us, unix_us)),
             leaders: BTreeMap::new(),
-            arrivals,
+            arrivals: std::mem::take(&mut traces.arrivals),
             recorder: SessionRecorder::new(usize::MAX),
-            slowdown,
+            slowdown: if is_slowed { SLOWDOWN } else { 1 },
             now_us: 0,
             viewed_us: None,
             number: 0,
@@ -261,7 +312,7 @@ impl Cluster {
         self.recorder.record(self.at_ms(), Record::View(Box::new(view)));
     }
 
-    fn apply_line(&mut self, Line { read: line, stated, violation }: &Line) {
+    fn apply_line(&mut self, Line { read: line, stated }: &Line, violation: Option<String>) {
         let Ok(number) = line.node.parse::<NodeId>() else { return };
         self.record_view(line.at_us);
         self.now_us = line.at_us;
@@ -294,7 +345,7 @@ impl Cluster {
             None => self.changed = true,
         }
         if let Some(evidence) = violation {
-            self.emit(event(EventKind::Violated { evidence: evidence.clone() }));
+            self.emit(event(EventKind::Violated { evidence }));
         }
     }
 
@@ -302,7 +353,9 @@ impl Cluster {
         let to = line.to.as_deref().and_then(|to| to.parse::<NodeId>().ok());
         let kind = MessageKind::ALL.into_iter().find(|kind| kind.name() == message.r#type);
         let (Some(to), Some(kind)) = (to, kind) else { return };
-        let due_us = self.arrivals.get_mut(&key(message, from, to)).and_then(Vec::pop);
+        let key = key(message, from, to);
+        let same = (key, 0, 0)..=(key, u64::MAX, u32::MAX);
+        let due_us = self.arrivals.extract_if(same, |_| true).next().map(|(_, at_us, _)| at_us);
         let is_success = match message {
             ReadMessage { granted: Some(granted), .. } => Some(*granted),
             ReadMessage { r#match: Some(_), .. } => Some(true),

@@ -178,6 +178,13 @@ impl Session {
 
     /// Waits until every node has reported or is known to be unreachable. On timeout, returns the
     /// incomplete view.
+    pub(crate) async fn answered(&self, timeout: Duration) -> Arc<ClusterView> {
+        let _ = time::timeout(timeout, self.view.clone().wait_for(|view| has_answered(view))).await;
+        self.latest()
+    }
+
+    /// Waits until every node has reported or is known to be unreachable, and until polled members have been
+    /// sampled for long enough to be judged. On timeout, returns the incomplete view.
     pub async fn settled(&self, timeout: Duration) -> Arc<ClusterView> {
         let mut view = self.view.clone();
         if time::timeout(timeout, view.wait_for(|view| is_settled(view))).await.is_err() {
@@ -305,14 +312,19 @@ fn warm_up(view: &ClusterView) -> Duration {
 }
 
 /// Returns whether every node has reported or is known to be unreachable.
-pub(crate) fn is_settled(view: &ClusterView) -> bool {
+pub(crate) fn has_answered(view: &ClusterView) -> bool {
     let known = |node: &NodeView| match &node.run_state {
         // A node also appears unreachable while the first connection is still being made.
         RunState::Unreachable { .. } => view.real_now.since_start() >= CONNECT_GRACE,
-        _ if node.is_warming_up() => false,
         state => *state != RunState::Starting && node.connection.as_ref().is_none_or(|reach| reach.age.is_some()),
     };
     !view.nodes.is_empty() && view.nodes.iter().all(known)
+}
+
+/// Returns whether, besides that, the polled members have been sampled for long enough to be judged.
+pub(crate) fn is_settled(view: &ClusterView) -> bool {
+    let is_cold = |node: &NodeView| node.is_warming_up() && !matches!(node.run_state, RunState::Unreachable { .. });
+    has_answered(view) && !view.nodes.iter().any(is_cold)
 }
 
 /// Returns whether the nodes have had their time to start, so that a verdict on them means something.

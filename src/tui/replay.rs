@@ -203,11 +203,11 @@ impl Replay {
         self.layouts.iter().rfind(|(at_ms, _)| *at_ms <= self.position.at_ms).map(|(_, layout)| *layout)
     }
 
-    /// Returns the milliseconds since the cluster last changed, and until it changes next. The
+    /// Returns the milliseconds at `at_ms` since the cluster last changed, and until it changes next. The
     /// start and end of the recording count as changes. Other changes are known only for a
     /// recording from a file.
-    pub(crate) fn distance_to_changes_ms(&self) -> (u64, u64) {
-        let Position { at_ms, first_ms, last_ms, .. } = self.position;
+    pub(crate) fn distance_to_changes_ms(&self, at_ms: u64) -> (u64, u64) {
+        let Position { first_ms, last_ms, .. } = self.position;
         let (past, future) = self.changes_ms.split_at(self.changes_ms.partition_point(|ms| *ms <= at_ms));
         (
             at_ms.saturating_sub(*past.last().unwrap_or(&first_ms)),
@@ -481,18 +481,26 @@ fn view_in(record: &Record) -> Option<ClusterView> {
     if let Record::View(view) = record { Some((**view).clone()) } else { None }
 }
 
+/// Takes the history from the shown view while it changes. Otherwise each change would copy all of it.
+fn change_history(state: &mut State, history: &mut HistoryTracker, change: impl FnOnce(&mut HistoryTracker)) {
+    let shown = Arc::make_mut(&mut state.view);
+    shown.history = Arc::default();
+    change(history);
+    shown.history = history.so_far();
+}
+
 /// Applies a record to `state` as if it had arrived from a live session.
 fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record) {
     match record {
         Record::View(mut view) => {
-            history.record_view(&mut view);
+            change_history(state, history, |history| drop(history.record_view(&mut view)));
             for event in history.take_missing_lines() {
                 update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
             }
             update(state, UiEvent::View(Arc::new(*view)));
         }
         Record::Event(event) => {
-            history.record_event(&event);
+            change_history(state, history, |history| history.record_event(&event));
             update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
         }
         Record::Layout(_)

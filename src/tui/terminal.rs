@@ -11,10 +11,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
-use crossterm::cursor::{Hide, MoveTo, Show};
+use crossterm::cursor::{Hide, MoveTo, MoveUp, Show};
 use crossterm::event::{DisableBracketedPaste, EnableBracketedPaste};
 use crossterm::style::{ResetColor, force_color_output};
-use crossterm::terminal::{EnterAlternateScreen, LeaveAlternateScreen, disable_raw_mode, enable_raw_mode};
+use crossterm::terminal::{
+    Clear, ClearType, EnterAlternateScreen, LeaveAlternateScreen, disable_raw_mode, enable_raw_mode,
+};
 use crossterm::{execute, queue};
 use ratatui::backend::{Backend, CrosstermBackend};
 use ratatui::buffer::Buffer;
@@ -337,6 +339,23 @@ fn enter() -> io::Result<()> {
     enable_raw_mode()?;
     IS_RAW.store(true, Ordering::SeqCst);
     execute!(io::stdout(), EnterAlternateScreen, EnableBracketedPaste, Hide).inspect_err(|_| restore())
+}
+
+/// Returns the width of standard output, if it is a terminal that can erase rows.
+pub(crate) fn erasable_width() -> Option<usize> {
+    if !io::IsTerminal::is_terminal(&io::stdout()) || std::env::var_os("TERM").is_none_or(|term| term == "dumb") {
+        return None;
+    }
+    let (columns, _) = crossterm::terminal::size().ok()?;
+    (columns > 0).then_some(usize::from(columns))
+}
+
+/// Erases the rows that were printed last.
+pub(crate) fn erase_rows(rows: usize, out: &mut dyn Write) -> io::Result<()> {
+    if rows == 0 {
+        return Ok(());
+    }
+    write!(out, "{}{}", MoveUp(rows.try_into().unwrap_or(u16::MAX)), Clear(ClearType::FromCursorDown))
 }
 
 /// Restores the terminal if it is in raw mode. Errors are ignored, because they cannot be

@@ -33,6 +33,8 @@ pub const RECORDING: InputLimit = InputLimit { name: "recording", bytes: 1 << 30
 /// value, even with every byte escaped.
 pub const COMMAND_LINE: InputLimit = InputLimit { name: "line of commands", bytes: 1 << 20 };
 pub const TRACE_LINE: InputLimit = InputLimit { name: "trace line", bytes: 16 << 20 };
+/// They are held in memory, to be sorted by time.
+pub const TRACES: InputLimit = InputLimit { name: "traces of a replay", bytes: 1 << 30 };
 
 /// When a line is too long, the rest of it is skipped, up to this many bytes. If there is still no
 /// newline, the input is treated as ended.

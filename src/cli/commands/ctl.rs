@@ -187,7 +187,7 @@ impl Script {
     /// until the member names are known.
     async fn parse_for(&self, session: &Session, endpoints: &Endpoints) -> Result<Plan, GrammarError> {
         if endpoints.is_foreign() {
-            session.settled(endpoints.timeout_or_default()).await;
+            session.answered(endpoints.timeout_or_default()).await;
         }
         self.parse(session.commands, &session.latest())
     }
@@ -357,6 +357,9 @@ pub async fn run(
     let timeout = arguments.endpoints.timeout_or_default();
     let plan = script.parse_for(&session, &arguments.endpoints).await?;
     let needs_view = arguments.dry_run || plan.iter().any(|(_, operation)| needs_whole_view(operation));
+    if needs_view && session.latest().is_polled() {
+        session.settled(timeout).await;
+    }
     let view = if needs_view { session.settled_with_leader(timeout).await } else { session.latest() };
     if arguments.dry_run {
         return print_forecasts(&plan, &view, session.capabilities, arguments.output.output, out);

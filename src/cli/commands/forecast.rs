@@ -4,12 +4,14 @@ use std::io::Write;
 
 use clap::Args;
 
+use super::observe::Observer;
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
 use crate::insight;
 use crate::insight::report::forecast::ForecastDocument;
+use crate::model::Limits;
 use crate::model::grammar::{self, GrammarError};
 use crate::model::{ClusterView, NO_LEADER, Operation};
 use crate::session::Session;
@@ -51,7 +53,12 @@ pub(crate) async fn run(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
-    let view = session.settled(arguments.endpoints.timeout_or_default()).await;
+    let timeout = arguments.endpoints.timeout_or_default();
+    let is_polled = session.answered(timeout).await.is_polled();
+    if is_polled && Observer::new(timeout, Limits::default()).glance(&session).await.is_none() {
+        session.settled(timeout).await;
+    }
+    let view = session.latest();
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out(&view).into());
     }

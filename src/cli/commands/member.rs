@@ -157,7 +157,7 @@ impl Row {
 }
 
 pub(crate) async fn list(session: Session, arguments: &CtlArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let view = session.status(arguments.endpoints.timeout_or_default()).await;
+    let view = session.answered(arguments.endpoints.timeout_or_default()).await;
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out(&view).into());
     }

@@ -3,20 +3,23 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::waiting::Waiting;
 use crate::insight::{self, Diagnosis, Finding, Kind, Severity, Verdict};
 use crate::model::confirmation::Confirmation;
 use crate::model::kind::Trait;
 use crate::model::timing::{CHECK_WATCH, FIRST_LOOK, FIRST_LOOK_EXTRA, SECOND_LOOK, WHY_WATCH};
-use crate::model::{Cause, ClusterView, Limits};
+use crate::model::{Cause, ClusterView, Limits, NodeView, ReadProbe};
 use crate::session::Session;
 use crate::session::groups::{self, SurveyGroups, SurveyResult};
 use crate::session::handle::is_settled;
 use crate::util::time::{ClusterDuration, ClusterTime};
 
 const VIEW_INTERVAL: Duration = Duration::from_millis(200);
+
+/// How long a healthy member may take to complete its first readings.
+const GLANCE: Duration = Duration::from_secs(1);
 
 /// If the survey of the groups takes longer than this, the view is taken again.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(7);
@@ -52,6 +55,16 @@ fn is_cause(finding: &Finding, view: &ClusterView) -> bool {
     finding.names_cause() || finding.severity == Severity::Critical
 }
 
+/// Whether each member is in contact with the leader now. A linearizable read proves that at once,
+/// while its counters take two election timeouts.
+fn is_in_contact(view: &ClusterView) -> bool {
+    let has_proof = |node: &NodeView| {
+        let has_counters = node.vitals.polling.as_ref().is_some_and(|polling| polling.counters_age.is_some());
+        !node.is_warming_up() || (has_counters && node.vitals.read_probe == Some(ReadProbe::Ok))
+    };
+    view.leader().is_some() && view.nodes.iter().all(|node| node.is_running() && has_proof(node))
+}
+
 /// How a command observes a cluster.
 #[derive(Clone, Copy)]
 pub struct Observer {
@@ -63,6 +76,21 @@ impl Observer {
     #[must_use]
     pub const fn new(timeout: Duration, limits: Limits) -> Self {
         Self { timeout, limits }
+    }
+
+    /// Returns the first readings, unless anything in them casts doubt on a member. Only longer
+    /// watching can then say what is wrong.
+    pub async fn glance(self, session: &Session) -> Option<Observation> {
+        session.answered(self.timeout).await;
+        let mut views = session.view.clone();
+        let view = Arc::clone(&*timeout(GLANCE, views.wait_for(|view| is_in_contact(view))).await.ok()?.ok()?);
+
+        let observation = Observation::of(&view, self.limits);
+        let diagnosis = observation.diagnose().lasting(&view);
+        let is_impaired = diagnosis.all().any(|it| it.kind.impairs() || it.severity == Severity::Critical);
+        let is_suspicious = view.coverage.iter().flat_map(|it| &it.suspicions).any(|it| !it.is_faint);
+        let was_slow = view.nodes.iter().flat_map(|node| &node.vitals.polling).any(|it| it.has_had_slow_syncs);
+        if is_impaired || is_suspicious || was_slow || !view.doubts.is_empty() { None } else { Some(observation) }
     }
 
     pub async fn observe(self, session: &Session, groups: Groups) -> Observation {

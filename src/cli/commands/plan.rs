@@ -153,11 +153,16 @@ pub(super) async fn upgrade_check(arguments: &UpgradeCheckArguments, out: &mut d
 
 /// Returns what `why` would find, or `None` if no session can be opened. The planner then reports
 /// the reason itself.
-async fn diagnose(endpoints: &Endpoints) -> Option<(Vec<Finding>, Concerns)> {
+async fn diagnose(endpoints: &Endpoints, operation: &dyn PlannedOperation) -> Option<(Vec<Finding>, Concerns)> {
     let options = SessionOptions { fail_fast: true, ..SessionOptions::default() };
     let (session, _guard) = connect(endpoints, Access::Viewer, options).await.ok()?;
-    let observation = Observer::new(endpoints.timeout_or_default(), Limits::default()).observe(&session, None).await;
-    let diagnosis = observation.diagnose();
+    let observer = Observer::new(endpoints.timeout_or_default(), Limits::default());
+    let first = if operation.needs_watching() { None } else { observer.glance(&session).await };
+    let observation = match first {
+        Some(first) => first,
+        None => observer.observe(&session, None).await,
+    };
+    let diagnosis = observation.diagnose().lasting(&observation.view);
     let mut concerns = Concerns::new();
     for node in &observation.view.nodes {
         let Some(label) = &node.label else { continue };
@@ -182,7 +187,7 @@ pub(super) async fn run(
     let options = target.engine_options(endpoints.timeout)?.ok_or_else(unsupported)?;
     options.dialer.prepare(&options.addresses).await;
     let kube_cluster = route::kube_cluster(&target, endpoints.timeout)?;
-    let (findings, concerns) = diagnose(endpoints).await.unzip();
+    let (findings, concerns) = diagnose(endpoints, operation).await.unzip();
     let (mut plan, mut runner) = operation.plan(options, concerns.unwrap_or_default()).await?;
     if findings.is_none() {
         plan.notes.push("the cluster could not be diagnosed, so a slow member may be chosen".to_owned());

@@ -1,6 +1,7 @@
 //! Reads one top-level bucket of a bbolt database, the format of etcd's snapshots. A damaged file
 //! gives an error.
 
+use std::borrow::Cow;
 use std::collections::HashSet;
 use std::fs::File;
 use std::io;
@@ -25,6 +26,9 @@ const LEAF: u64 = 2;
 /// Keys and values are truncated to this size. Member records and etcd keys are far smaller.
 const READ_BYTES_MAX: u64 = 16 << 10;
 
+/// The largest pages of any system. A damaged file may claim more.
+const PAGE_BYTES_MAX: u64 = 64 << 10;
+
 /// The maximum number of values that [`values`] returns.
 const VALUES_MAX: usize = 4_096;
 
@@ -33,7 +37,15 @@ type Extent = (u64, u64);
 
 struct Database<'a> {
     file: &'a File,
+    length: u64,
     page_size: u64,
+}
+
+/// A page, which is read with one call. Only a large value reaches beyond it.
+struct Page<'a> {
+    database: &'a Database<'a>,
+    start: u64,
+    bytes: Vec<u8>,
 }
 
 fn damaged() -> io::Error {
@@ -45,12 +57,13 @@ pub(super) fn has_magic(start: &[u8]) -> bool {
     start.get(META_MAGIC as usize..).is_some_and(|rest| rest.starts_with(&(MAGIC as u32).to_le_bytes()))
 }
 
-impl Database<'_> {
-    fn bytes(&self, (at, length): Extent) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; length.min(READ_BYTES_MAX) as usize];
-        match self.file.read_exact_at(&mut bytes, at) {
-            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(damaged()),
-            read => read.map(|()| bytes),
+impl Page<'_> {
+    fn bytes(&self, (at, length): Extent) -> io::Result<Cow<'_, [u8]>> {
+        let length = length.min(READ_BYTES_MAX);
+        let from = (at - self.start) as usize;
+        match self.bytes.get(from..from + length as usize) {
+            Some(bytes) => Ok(Cow::Borrowed(bytes)),
+            None => self.database.read((at, length)).map(Cow::Owned),
         }
     }
 
@@ -58,34 +71,54 @@ impl Database<'_> {
         Ok(self.bytes((at, length))?.iter().rfold(0, |number, byte| number << 8 | u64::from(*byte)))
     }
 
-    /// Reads the page number at `at`, and returns the page's offset. The offset is bounded so that
+    /// Reads the page number at `at`, and returns that page's offset. The offset is bounded so that
     /// later additions cannot overflow.
-    fn page(&self, at: u64) -> io::Result<u64> {
-        self.number(at, 8)?.checked_mul(self.page_size).filter(|offset| *offset < 1 << 62).ok_or_else(damaged)
+    fn link(&self, at: u64) -> io::Result<u64> {
+        let offset = self.number(at, 8)?.checked_mul(self.database.page_size);
+        offset.filter(|offset| *offset < 1 << 62).ok_or_else(damaged)
+    }
+}
+
+impl Database<'_> {
+    fn read(&self, (at, length): Extent) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; length as usize];
+        match self.file.read_exact_at(&mut bytes, at) {
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Err(damaged()),
+            read => read.map(|()| bytes),
+        }
+    }
+
+    fn page(&self, start: u64) -> io::Result<Page<'_>> {
+        let length = self.page_size.min(PAGE_BYTES_MAX).min(self.length.saturating_sub(start));
+        Ok(Page { database: self, start, bytes: self.read((start, length))? })
     }
 
     /// Visits the keys and values in the tree below a page, in the order of the keys.
-    fn walk(&self, root: u64, mut visit: impl FnMut(Extent, Extent) -> io::Result<()>) -> io::Result<()> {
+    fn walk(&self, root: u64, mut visit: impl FnMut(&Page<'_>, Extent, Extent) -> io::Result<()>) -> io::Result<()> {
         // In a damaged file, the pages may form a cycle or overlap. Fail on the second visit to a
         // page, or after more bytes than the file holds.
         let mut visited = HashSet::new();
-        let mut pages = vec![root];
-        let mut budget = self.file.metadata()?.len();
-        while let Some(page) = pages.pop() {
-            let flags = self.number(page + 8, 2)?;
-            let count = self.number(page + 10, 2)?;
-            let is_valid = matches!(flags, BRANCH | LEAF) && visited.insert(page);
-            budget = budget.checked_sub(count * HEADER).filter(|_| is_valid).ok_or_else(damaged)?;
-            let elements = (1..=count).map(|position| page + position * HEADER);
+        let mut starts = vec![root];
+        let mut budget = self.length;
+        while let Some(start) = starts.pop() {
+            let page = self.page(start)?;
+            let flags = page.number(start + 8, 2)?;
+            let count = page.number(start + 10, 2)?;
+            if !matches!(flags, BRANCH | LEAF) || !visited.insert(start) {
+                return Err(damaged());
+            }
+            budget = budget.checked_sub(count * HEADER).ok_or_else(damaged)?;
+
+            let elements = (1..=count).map(|position| start + position * HEADER);
             if flags == BRANCH {
-                pages.extend(elements.rev().map(|element| self.page(element + 8)).collect::<io::Result<Vec<_>>>()?);
+                starts.extend(elements.rev().map(|element| page.link(element + 8)).collect::<io::Result<Vec<_>>>()?);
                 continue;
             }
             for element in elements {
-                let key = (element + self.number(element + 4, 4)?, self.number(element + 8, 4)?);
-                let value = (key.0 + key.1, self.number(element + 12, 4)?);
+                let key = (element + page.number(element + 4, 4)?, page.number(element + 8, 4)?);
+                let value = (key.0 + key.1, page.number(element + 12, 4)?);
                 budget = budget.checked_sub(key.1 + value.1).ok_or_else(damaged)?;
-                visit(key, value)?;
+                visit(&page, key, value)?;
             }
         }
         Ok(())
@@ -106,26 +139,25 @@ pub(super) fn for_each(
     bucket: &str,
     mut visit: impl FnMut(&[u8], &[u8], u64) -> Option<()>,
 ) -> io::Result<()> {
-    let mut database = Database { file, page_size: 0 };
-    database.page_size = database.number(META_PAGE_SIZE, 4)?;
-    let second = database.page_size;
-    let meta =
-        if database.number(second + META_TRANSACTION, 8)? > database.number(META_TRANSACTION, 8)? { second } else { 0 };
-    if database.number(meta + META_MAGIC, 4)? != MAGIC
-        || database.page(meta + META_PAGE_COUNT)? > file.metadata()?.len()
-    {
+    let mut database = Database { file, length: file.metadata()?.len(), page_size: 0 };
+    database.page_size = database.page(0)?.number(META_PAGE_SIZE, 4)?;
+    let (first, second) = (database.page(0)?, database.page(database.page_size)?);
+    let transaction = |meta: &Page<'_>| meta.number(meta.start + META_TRANSACTION, 8);
+    let meta = if transaction(&second)? > transaction(&first)? { second } else { first };
+    if meta.number(meta.start + META_MAGIC, 4)? != MAGIC || meta.link(meta.start + META_PAGE_COUNT)? > database.length {
         return Err(damaged());
     }
+
     let mut root = None;
-    database.walk(database.page(meta + META_ROOT)?, |key, (header, _)| {
-        if database.bytes(key)? == bucket.as_bytes() {
+    database.walk(meta.link(meta.start + META_ROOT)?, |page, key, (header, _)| {
+        if *page.bytes(key)? == *bucket.as_bytes() {
             // A small bucket has no root page. It consists of one leaf, stored right after the
             // bucket's header.
-            root = Some(database.page(header)?).filter(|root| *root != 0).or(Some(header + HEADER));
+            root = Some(page.link(header)?).filter(|root| *root != 0).or(Some(header + HEADER));
         }
         Ok(())
     })?;
     let root =
         root.ok_or_else(|| io::Error::new(io::ErrorKind::InvalidData, format!("it has no bucket `{bucket}`")))?;
-    database.walk(root, |key, value| visit(&database.bytes(key)?, &database.bytes(value)?, value.1).ok_or_else(damaged))
+    database.walk(root, |page, key, value| visit(&page.bytes(key)?, &page.bytes(value)?, value.1).ok_or_else(damaged))
 }

@@ -64,6 +64,10 @@ fn parse(line: &str) -> Result<Option<EtcdOperation>, GrammarError> {
 }
 
 impl PlannedOperation for EtcdOperation {
+    fn needs_watching(&self) -> bool {
+        !matches!(self, Self::Transfer(Some(_)) | Self::SaveSnapshot { .. } | Self::UpgradeCheck)
+    }
+
     fn plan(&self, options: EngineOptions, concerns: Concerns) -> BoxFuture<'_, PlanResult> {
         Box::pin(async move {
             let (operator, EtcdPlan { cluster, steps, before, after, notes, risk }) =

@@ -32,7 +32,16 @@ fn prefix(key: &[u8], depth: Option<u8>) -> &[u8] {
 }
 
 fn inspect(file: &File, depth: Option<u8>) -> io::Result<BackupUsage> {
-    let checksum_verified = snapshot::verify(file)?;
+    std::thread::scope(|scope| {
+        let verifying = std::thread::Builder::new().spawn_scoped(scope, || snapshot::verify(file))?;
+        let usage = count(file, depth);
+        // A wrong checksum explains any other error.
+        let checksum_verified = verifying.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+        Ok(BackupUsage { checksum_verified, ..usage? })
+    })
+}
+
+fn count(file: &File, depth: Option<u8>) -> io::Result<BackupUsage> {
     let mut by_prefix = BTreeMap::<_, Usage>::new();
     let mut live = HashMap::new();
     let revision = snapshot::for_each_revision(file, |key, bytes, is_deletion| {
@@ -59,7 +68,7 @@ fn inspect(file: &File, depth: Option<u8>) -> io::Result<BackupUsage> {
     prefixes.sort_by_key(|it| Reverse(it.usage.bytes));
     let size_bytes = file.metadata()?.len();
     let total = Usage::total(&prefixes);
-    Ok(BackupUsage { engine: super::ENGINE.scheme, size_bytes, checksum_verified, revision, total, prefixes })
+    Ok(BackupUsage { engine: super::ENGINE.scheme, size_bytes, checksum_verified: false, revision, total, prefixes })
 }
 
 #[cfg(test)]

@@ -138,6 +138,15 @@ impl Counters {
         Latency { p50: at(0.5).map(Duration::from_micros), p99: at(0.99).map(Duration::from_micros) }
     }
 
+    /// Whether several of all its syncs, and one in a hundred, took longer than a healthy disk needs.
+    pub(super) fn has_had_slow_syncs(&self) -> bool {
+        const SLOW_SECONDS: f64 = 0.064;
+        let Some(syncs) = &self.last.syncs else { return false };
+        let quick = syncs.buckets.iter().rfind(|(bound, _)| *bound <= SLOW_SECONDS).map_or(0, |(_, up_to)| *up_to);
+        let slow = count(syncs).saturating_sub(quick);
+        slow >= 3 && slow >= count(syncs) / 100
+    }
+
     pub(super) fn recent_sync_us(&self) -> Option<u64> {
         let (_, new) = self.syncs.back()?;
         // A slow disk completes few syncs, so look back until there are enough for a median.
@@ -190,6 +199,16 @@ fn percentile(histogram: &SyncHistogram, fraction: f64) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn first_sample_shows_a_disk_that_has_been_slow_more_than_rarely() {
+        for (quick, slow, expected) in [(8, 2, false), (8, 3, true), (10_000, 50, false), (10_000, 200, true)] {
+            let buckets = vec![(0.064, quick), (f64::INFINITY, quick + slow)];
+            let sample =
+                CounterSample { syncs: Some(SyncHistogram { buckets, sum_seconds: 1.0 }), ..Default::default() };
+            assert_eq!(Counters::new(0, sample).has_had_slow_syncs(), expected, "{slow} beside {quick}");
+        }
+    }
 
     #[test]
     fn median_of_a_disk_with_one_sync_per_second_stays_known() {

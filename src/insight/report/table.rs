@@ -63,11 +63,7 @@ pub(crate) fn table_with(view: &ClusterView, diagnosis: &Diagnosis, last: LastCo
     lines.extend(wrap("", &format!("{name}: {}", summary_with(view, &format!("writes {}", insight::verdict(view))))));
     lines.extend(session_note(view).into_iter().flat_map(|text| wrap("", &text)));
     lines.extend(safety_note(view).into_iter().flat_map(|text| wrap("", &text)));
-    let [ninth, tenth] = last.headings();
-    let heading =
-        ["NODE", "ROLE", "TERM", "LENGTH", "LAST", "COMMIT", "APPLIED", "LAG", ninth, tenth].map(str::to_owned);
-    let rows: Vec<_> = [heading].into_iter().chain(view.nodes.iter().map(|node| node_row(view, node, last))).collect();
-    lines.extend(align(&rows));
+    lines.extend(member_rows(view, last));
     let mut notes: Vec<String> = view.nodes.iter().flat_map(|node| node_notes(view, node)).collect();
     notes.extend(health_notes(view, findings));
     if view.members.is_joint() {
@@ -92,6 +88,15 @@ pub(crate) fn table_with(view: &ClusterView, diagnosis: &Diagnosis, last: LastCo
     }
     lines.extend(notes.iter().flat_map(|text| wrap("  ", text)));
     lines
+}
+
+/// Returns the heading, and a row for each member.
+pub(crate) fn member_rows(view: &ClusterView, last: LastColumns) -> Vec<String> {
+    let [ninth, tenth] = last.headings();
+    let heading =
+        ["NODE", "ROLE", "TERM", "LENGTH", "LAST", "COMMIT", "APPLIED", "LAG", ninth, tenth].map(str::to_owned);
+    let rows: Vec<_> = [heading].into_iter().chain(view.nodes.iter().map(|node| node_row(view, node, last))).collect();
+    align(&rows)
 }
 
 /// Aligns the rows in columns. The widths are fixed unless long node names need more space.

@@ -27,6 +27,7 @@ pub(super) fn polled(now: ClusterTime, leader: u64, term: u64) -> ClusterView {
             uptime: None,
             warning: None,
             is_about_setting: false,
+            has_had_slow_syncs: false,
         });
     }
     view

@@ -257,7 +257,7 @@ fn each_simulation_branch_keeps_its_events() {
 
 /// Renders a recording as timed frames. The cluster idles for `seconds`, loses n1, and idles for
 /// `seconds` again. The recording has only views and no events.
-fn cast(seconds: u64) -> Vec<(u64, String)> {
+fn cast(seconds: u64, frames_max: usize) -> Vec<(u64, String)> {
     let mut recorder = SessionRecorder::new(1 << 30);
     for second in 0..=2 * seconds {
         let now = second * 1_000_000;
@@ -272,13 +272,17 @@ fn cast(seconds: u64) -> Vec<(u64, String)> {
         );
     }
     let mut replay = Replay::from_recording(recorder.recording(), Grammar::default());
-    Canvas::new(&TuiOptions::default(), (120, 24)).expect("the default theme should load").play(&mut replay, 100)
+    Canvas::new(&TuiOptions::default(), (120, 24)).expect("the default theme should load").play(
+        &mut replay,
+        100,
+        frames_max,
+    )
 }
 
 #[test]
 fn cast_export_skips_idle_frames_and_keeps_timing() {
-    let short = cast(60);
-    let long = cast(600);
+    let short = cast(60, usize::MAX);
+    let long = cast(600, usize::MAX);
     assert!(long.len() < 2 * short.len(), "{} and {} frames", short.len(), long.len());
     let mut terminal = vt100::Parser::new(24.try_into().expect("rows"), 120.try_into().expect("columns"), 0);
     let crash = long.iter().find(|(_, output)| {
@@ -287,6 +291,14 @@ fn cast_export_skips_idle_frames_and_keeps_timing() {
     });
     assert!(crash.is_some_and(|(at_ms, _)| (600_000..600_100).contains(at_ms)), "{crash:?}");
     assert_eq!(long.last().map(|(at_ms, _)| *at_ms), Some(1_200_000));
+}
+
+#[test]
+fn long_cast_has_a_limited_number_of_frames_and_keeps_its_end() {
+    let frames = cast(600, 10);
+    // The first clears the screen, and the last is always drawn.
+    assert!((5..=12).contains(&frames.len()), "{}", frames.len());
+    assert_eq!(frames.last().map(|(at_ms, _)| *at_ms), Some(1_200_000));
 }
 
 #[test]

@@ -11,6 +11,7 @@ pub(crate) const fn required_access(request: &ControlRequest) -> Access {
         ControlRequest::Read { .. }
         | ControlRequest::Translate(_)
         | ControlRequest::Journal
+        | ControlRequest::Report
         | ControlRequest::Arm { .. }
         | ControlRequest::Disarm => Access::Viewer,
         ControlRequest::Submit { .. }
@@ -62,6 +63,7 @@ const fn required_arming(request: &ControlRequest) -> Option<Access> {
         | ControlRequest::ReadBackup { .. }
         | ControlRequest::CheckReturn
         | ControlRequest::Restart
+        | ControlRequest::Report
         | ControlRequest::Journal => None,
     }
 }
@@ -78,6 +80,7 @@ pub(crate) const fn is_audited(request: &ControlRequest) -> bool {
             | ControlRequest::ReadBackup { .. }
             | ControlRequest::Journal
             | ControlRequest::CheckReturn
+            | ControlRequest::Report
     )
 }
 

@@ -54,6 +54,9 @@ pub(crate) const OTHER_USER_SINCE: u16 = 10;
 /// The protocol version that added [`Admission::WelcomeWith`] and [`FromNode::Provenance`].
 pub(crate) const PROVENANCE_SINCE: u16 = 10;
 
+/// The protocol version that added [`ControlRequest::Report`].
+pub(crate) const REPORT_SINCE: u16 = 10;
+
 /// The maximum size of a handshake frame in either direction.
 pub const HELLO_BYTES_MAX: usize = 1024;
 

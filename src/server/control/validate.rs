@@ -167,6 +167,7 @@ pub(crate) fn reply(reply: &mut ControlReply) {
             | ClientOutcome::Busy { .. }
             | ClientOutcome::SessionExpired,
         )
+        | ControlReply::Reported
         | ControlReply::Backup(BackupPart::Piece(_) | BackupPart::End { .. }) => {}
         ControlReply::Backup(BackupPart::Begun { summary, .. }) => sanitize(summary, NAME_CELLS),
         ControlReply::Journal(part) => {

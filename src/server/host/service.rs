@@ -550,6 +550,16 @@ impl NodeService for HostedNode {
         self.report().map(|report| report.made_at)
     }
 
+    fn report_now(&self) -> BoxFuture<'static, ControlReply> {
+        let outcome = self.request(ClientRequest::Report);
+        Box::pin(async move {
+            match outcome.await {
+                Ok(ClientOutcome::Value { .. }) => ControlReply::Reported,
+                _ => ControlReply::Refused { code: RefusalCode::NotReady, message: "it cannot report now".into() },
+            }
+        })
+    }
+
     fn node_state(&self) -> NodeState {
         let run_state = self.run_state();
         let network = self.network.get();

@@ -451,6 +451,20 @@ async fn subscriber_gets_full_state_then_deltas_showing_injected_faults() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn state_that_was_asked_for_arrives_at_once_and_before_the_reply() {
+    let fixture = ServerFixture::new(NO_KEYS, None);
+    let mut console = fixture.connect(viewer()).await.unwrap();
+    console.send(&FromConsole::Follow(SubscriptionLevel::States { interval_ms: 30_000 })).await;
+    console.next_state().await;
+    sleep(Duration::from_secs(1)).await;
+
+    let asked_at = Instant::now();
+    assert_eq!(console.request(ControlRequest::Report).await, ControlReply::Reported);
+    assert_eq!(asked_at.elapsed(), Duration::ZERO);
+    assert!(matches!(console.received[..], [.., FromNode::Change { number: 2, .. }, FromNode::Reply { .. }]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn leadership_change_is_sent_to_consoles_immediately() {
     let fixture = ServerFixture::new(NO_KEYS, None);
     let mut console = fixture.connect(viewer()).await.unwrap();

@@ -788,7 +788,7 @@ impl RequestState {
             Ok(ControlReply::Done(text)) => {
                 ClientOutcome::Unknown { reason: format!("the node responded without a result: {text}").into() }
             }
-            Ok(ControlReply::Backup(_) | ControlReply::Journal(_)) => {
+            Ok(ControlReply::Backup(_) | ControlReply::Journal(_) | ControlReply::Reported) => {
                 ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
             }
             Err(error) if error.was_sent && !self.is_read => {

@@ -23,12 +23,15 @@ const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 /// there are endpoints. That node may have been restored as a separate cluster.
 const UNLISTED_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The interval at which the connections are checked for a response.
+const LOOK_INTERVAL: Duration = Duration::from_millis(2);
+
 impl Hub {
     /// Waits briefly for any existing connection to report the membership. If none does, connects
     /// to the `fallback` addresses.
     pub(crate) async fn fall_back_to(&mut self, fallback: &[String]) {
         while !fallback.is_empty() && self.clock.now() < self.started + STRAGGLER_TIMEOUT {
-            self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
+            self.clock.sleep_until(self.clock.now() + LOOK_INTERVAL).await;
             self.nodes.read_snapshots();
             if self.nodes.all().iter().any(|node| node.configuration().is_some()) {
                 return;
@@ -77,7 +80,7 @@ impl Hub {
                 }
                 return Err(ClusterError::Unreachable { reason });
             }
-            self.clock.sleep_until(self.clock.now() + Duration::from_millis(20)).await;
+            self.clock.sleep_until(self.clock.now() + LOOK_INTERVAL).await;
         }
     }
 
@@ -124,7 +127,7 @@ impl Hub {
             if (agreeing > all.len() / 2 && !awaits_outsider) || self.clock.now() >= began + limit {
                 break;
             }
-            self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;
+            self.clock.sleep_until(self.clock.now() + LOOK_INTERVAL).await;
             self.nodes.read_snapshots();
         }
         self.nodes.poll(self.clock.now());
@@ -136,7 +139,7 @@ impl Hub {
         let given = self.launcher.addresses();
         let until = self.clock.now() + STRAGGLER_TIMEOUT;
         while self.nodes.is_connecting(&given) && self.clock.now() < until {
-            self.clock.sleep_until(self.clock.now() + Duration::from_millis(2)).await;
+            self.clock.sleep_until(self.clock.now() + LOOK_INTERVAL).await;
             self.nodes.poll(self.clock.now());
         }
         if let Some(alarm) = other_clusters::too_small(self.nodes.all(), &given) {

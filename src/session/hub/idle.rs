@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 
 use super::{Hub, URGENT_VIEW_INTERVAL, VIEW_INTERVAL};
 use crate::insight;
-use crate::model::Pace;
-use crate::model::Request;
+use crate::model::{Hosting, Pace, Request};
+use crate::session::handle::has_answered;
 use crate::transport::net::BoxFuture;
 use crate::util::time::ClusterDuration;
 
@@ -29,6 +29,8 @@ const BACKUP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(500);
 /// How often to check whether the polled nodes have replied.
 const POLL_INTERVAL: Duration = Duration::from_millis(3);
+/// For this long after it has attached, a session looks for the first answers at that interval too.
+const FIRST_ANSWERS: Duration = Duration::from_millis(250);
 /// The interval between views of a quiet cluster that runs slower than real time. Views are still
 /// needed to animate its timers and heartbeats.
 const QUIET_DEMO_INTERVAL: Duration = Duration::from_millis(200);
@@ -40,6 +42,10 @@ impl Hub {
             return URGENT_VIEW_INTERVAL;
         }
         let view = self.publisher.latest();
+        let is_new = view.session.hosting == Hosting::Attached && self.clock.now() < self.started + FIRST_ANSWERS;
+        if is_new && !has_answered(&view) {
+            return POLL_INTERVAL;
+        }
         let is_quiet = view.pace.is_slow() && self.clock.now() >= self.busy_at + IDLE_AFTER && insight::is_quiet(&view);
         if is_quiet { QUIET_DEMO_INTERVAL } else { VIEW_INTERVAL }
     }

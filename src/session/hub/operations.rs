@@ -159,9 +159,10 @@ impl Hub {
                     return Err(refused);
                 }
                 self.pending.add_wait(Wait { id, condition, started: self.clock.now(), timeout });
+                self.ask_for_reports();
             }
-            Operation::Status => self.pending.add_status(id, self.clock.now(), None),
-            Operation::Why(topic) => self.pending.add_status(id, self.clock.now(), Some(topic)),
+            Operation::Status => self.begin_status(id, None),
+            Operation::Why(topic) => self.begin_status(id, Some(topic)),
             Operation::Stop => return Ok(self.set_stopped(true)),
             Operation::Resume => return Ok(self.set_stopped(false)),
             Operation::Pace(pace) => return self.set_pace(pace),

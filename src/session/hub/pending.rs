@@ -10,9 +10,11 @@ use super::conditions::{self, Wait};
 use super::crashes::TimedCrash;
 use super::{Hub, VIEW_INTERVAL};
 use crate::insight;
+use crate::model::exchange::ControlReply;
+use crate::model::request::ControlRequest;
 use crate::model::{
-    Answer, ClusterEvent, ClusterView, Hosting, OperationId, RefusalCode, Refused, RunState, SentMessage, Topic,
-    narrate,
+    Answer, ClusterEvent, ClusterView, Hosting, NodeView, OperationId, RefusalCode, Refused, RunState, SentMessage,
+    Topic, narrate,
 };
 use crate::raft::{Epoch, Index, NodeId, format_node_ids};
 use crate::util::time::{ClusterDuration, ClusterTime};
@@ -31,6 +33,8 @@ pub(super) struct PendingOperations {
     steps: Vec<Step>,
     statuses: Vec<StatusRequest>,
     transitions: Vec<Transition>,
+    /// When each node was asked for the latest report that it has sent on request.
+    asked_at: BTreeMap<NodeId, Instant>,
     /// When the launcher restarts each node after a timed crash.
     pub(super) restarts: BTreeMap<NodeId, Instant>,
 }
@@ -110,12 +114,12 @@ impl Snapshots {
 }
 
 impl PendingOperations {
-    pub(super) fn add_wait(&mut self, wait: Wait) {
-        self.waits.push(wait);
+    fn has_reported_since(&self, node: NodeId, moment: Instant) -> bool {
+        self.asked_at.get(&node).is_some_and(|asked_at| *asked_at >= moment)
     }
 
-    pub(super) fn add_status(&mut self, id: OperationId, requested_at: Instant, topic: Option<Topic>) {
-        self.statuses.push(StatusRequest { id, requested_at, topic });
+    pub(super) fn add_wait(&mut self, wait: Wait) {
+        self.waits.push(wait);
     }
 
     pub(super) fn add_transition(&mut self, id: OperationId, nodes: Vec<NodeId>, goal: Goal) {
@@ -133,7 +137,41 @@ impl PendingOperations {
     }
 }
 
+/// Whether nothing is under way that the next reports would show: no fault, and no entry that a node lacks.
+fn is_at_rest(view: &ClusterView) -> bool {
+    let Some(leader) = view.leader() else { return false };
+    let end = leader.last.map(|last| last.index);
+    let is_level = |node: &NodeView| node.is_running() && node.leader == Some(leader.id) && node.applied == end;
+    view.faults.is_empty() && view.nodes.iter().all(is_level)
+}
+
 impl Hub {
+    /// Begins a `status` operation or, with a topic, a `why`.
+    pub(super) fn begin_status(&mut self, id: OperationId, topic: Option<Topic>) {
+        self.pending.statuses.push(StatusRequest { id, requested_at: self.clock.now(), topic });
+        self.ask_for_reports();
+    }
+
+    /// Asks raft-tui's own running nodes for their states, so that a pending operation need not wait for their next reports.
+    pub(super) fn ask_for_reports(&self) {
+        let view = self.publisher.latest();
+        // A stopped node answers nothing, and virtual time costs nothing.
+        if view.stopped || self.capabilities.simulation.is_yes() {
+            return;
+        }
+        let asked_at = self.clock.now();
+        for id in view.nodes.iter().filter(|node| node.is_running()).map(|node| node.id) {
+            let Some(node) = self.nodes.live(id).filter(|node| node.polled().is_none()) else { continue };
+            let reply = node.handle.send_with_timeout(ControlRequest::Report, None, STATUS_TIMEOUT);
+            self.spawn_then(reply, move |hub, reply| {
+                if reply == Ok(ControlReply::Reported) {
+                    hub.pending.asked_at.insert(id, asked_at);
+                    hub.on_tick();
+                }
+            });
+        }
+    }
+
     /// Answers each status request once every running node has sent a report newer than the
     /// request. The answer then reflects all earlier writes. Waits at most [`STATUS_TIMEOUT`] for
     /// an unresponsive node.
@@ -153,11 +191,16 @@ impl Hub {
                 status.requested_at = status.requested_at.max(progress_at);
             }
         }
-        let (ready, waiting): (Vec<_>, Vec<_>) =
-            std::mem::take(&mut self.pending.statuses).into_iter().partition(|status| {
-                now.saturating_duration_since(status.requested_at) >= timeout
-                    || (has_journals && running.iter().all(|node| self.nodes.is_current(*node, status.requested_at)))
-            });
+        let statuses = std::mem::take(&mut self.pending.statuses);
+        // Otherwise the regular reports are awaited, so that followers have the time to learn of the last write.
+        let is_at_rest = is_at_rest(&view);
+        let is_fresh = |node: NodeId, moment: Instant| {
+            self.nodes.is_current(node, moment) || (is_at_rest && self.pending.has_reported_since(node, moment))
+        };
+        let (ready, waiting): (Vec<_>, Vec<_>) = statuses.into_iter().partition(|status| {
+            now.saturating_duration_since(status.requested_at) >= timeout
+                || (has_journals && running.iter().all(|node| is_fresh(*node, status.requested_at)))
+        });
         self.pending.statuses = waiting;
         if !ready.is_empty() {
             self.publish();
@@ -185,9 +228,13 @@ impl Hub {
         }
         let view = self.publisher.latest();
         // While the clock is stopped, old reports are still current.
-        let fresh = |node: NodeId, moment: Instant| view.stopped || self.nodes.is_current(node, moment);
-        let now = self.clock.now();
-        for (id, answer) in conditions::resolve(&mut self.pending.waits, &view, now, fresh) {
+        let mut waits = std::mem::take(&mut self.pending.waits);
+        let fresh = |node: NodeId, moment: Instant| {
+            view.stopped || self.nodes.is_current(node, moment) || self.pending.has_reported_since(node, moment)
+        };
+        let answers = conditions::resolve(&mut waits, &view, self.clock.now(), fresh);
+        self.pending.waits = waits;
+        for (id, answer) in answers {
             self.answer(id, answer);
         }
     }

@@ -12,7 +12,7 @@ use ratatui::style::{Color, Modifier};
 use super::current_theme::CurrentTheme;
 use super::event::UiEvent;
 use super::replay::{self, Replay};
-use super::seek::Seek;
+use super::seek::{Position, Seek};
 use super::state::State;
 use super::theme::{Theme, color};
 use super::update::update;
@@ -231,27 +231,32 @@ impl Canvas {
     /// output)`.
     ///
     /// Just after the cluster changes, frames are `every_ms` apart. The interval grows while the
-    /// cluster is idle.
-    pub(crate) fn play(&mut self, replay: &mut Replay, every_ms: u64) -> Vec<(u64, String)> {
-        let first_ms = replay.position().at_ms;
+    /// cluster is idle. Of more than `frames_max` frames, an even selection is drawn.
+    pub(crate) fn play(&mut self, replay: &mut Replay, every_ms: u64, frames_max: usize) -> Vec<(u64, String)> {
+        let Position { at_ms: first_ms, last_ms, .. } = *replay.position();
+        let mut times = Vec::new();
+        let mut at_ms = first_ms;
+        while at_ms < last_ms {
+            times.push(at_ms);
+            let (quiet_ms, until_change_ms) = replay.distance_to_changes_ms(at_ms);
+            at_ms += (quiet_ms.saturating_sub(FULL_RATE_MS) / 4).min(until_change_ms).max(every_ms);
+        }
+
         terminal::force_colors();
         let mut shown = Buffer::empty(self.area);
         let mut frames = vec![(0, "\x1b[?25l\x1b[2J".to_owned())];
-        loop {
+        for &at_ms in times.iter().step_by(times.len().div_ceil(frames_max).max(1)).chain([&last_ms]) {
+            replay.seek(Seek::By(at_ms.cast_signed() - replay.position().at_ms.cast_signed()));
             let next = self.draw(replay);
             let changes = shown.diff(&next);
             if !changes.is_empty() {
                 let mut bytes = Vec::new();
                 // Writing to a `Vec` cannot fail.
                 let _ = CrosstermBackend::new(&mut bytes).draw(changes.into_iter());
-                frames.push((replay.position().at_ms - first_ms, String::from_utf8_lossy(&bytes).into_owned()));
+                frames.push((at_ms - first_ms, String::from_utf8_lossy(&bytes).into_owned()));
             }
             shown = next;
-            let (quiet_ms, until_change_ms) = replay.distance_to_changes_ms();
-            let gap_ms = (quiet_ms.saturating_sub(FULL_RATE_MS) / 4).min(until_change_ms).max(every_ms);
-            if !replay.seek(Seek::By(gap_ms.cast_signed())) {
-                return frames;
-            }
         }
+        frames
     }
 }

@@ -217,7 +217,7 @@ pub async fn run(
     end: &ShutdownSignal,
 ) -> anyhow::Result<Exit> {
     let request_timeout = arguments.endpoints.timeout_or_default();
-    if !is_reached(&*session.settled(request_timeout).await) {
+    if !is_reached(&*session.answered(request_timeout).await) {
         return Err(UnreachableError::timed_out(&session.latest()).into());
     }
     admit(&session, arguments, is_production)?;

@@ -30,6 +30,24 @@ async fn cluster_elects_leader_and_applies_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn status_and_wait_reflect_the_write_just_before_them() {
+    let mut cluster = TestSession::start(calm_cluster(3));
+    cluster.request_all_ok(&["wait leader", "submit SET a 0", "wait converged"]).await;
+    for _ in 0..10 {
+        let applied = |view: &ClusterView| view.nodes.iter().map(|node| node.applied).collect::<Vec<_>>();
+        let before = applied(&cluster.session.latest())[0];
+        cluster.request_ok("submit INCR a 1").await;
+        let status = cluster.session.status(Duration::from_secs(30)).await;
+        assert!(status.leader().unwrap().applied > before, "{:?}", applied(&status));
+
+        cluster.request_all_ok(&["submit INCR a 1", "wait converged"]).await;
+        let written = before.map(|index| index.next().next());
+        assert!(applied(&cluster.session.latest()).iter().all(|index| *index >= written));
+    }
+    cluster.finish().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn crashed_leader_is_replaced_and_catches_up() {
     let mut cluster = TestSession::start(fast(5));
     cluster.request_all_ok(&["wait leader", "submit SET a 1", "crash leader", "wait leader", "submit SET a 2"]).await;

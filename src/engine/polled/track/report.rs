@@ -355,6 +355,7 @@ impl MemberTracker {
             sources: self.slots.iter().map(source).collect(),
             uptime: counters.and_then(|counters| counters.last.uptime_us).map(ClusterDuration::from_micros),
             started_unix_ms: counters.and_then(|counters| counters.last.started_unix_ms),
+            has_had_slow_syncs: counters.is_some_and(Counters::has_had_slow_syncs),
             is_about_setting: warning.is_none() && advice.is_some(),
             warning: warning.or(advice).map(text),
         }

@@ -193,6 +193,10 @@ async fn write_loop(
                             OutboxItem::Send(message, charge) => {
                                 outbox.release(&charge);
                                 unwritten.push(charge);
+                                if matches!(message, FromNode::Reply { reply: ControlReply::Reported, .. }) {
+                                    subscription.send_state(state, &mut writer).await?;
+                                    subscription.send_events(None, &mut writer).await?;
+                                }
                                 write_message(&mut writer, message).await?;
                                 if writer.is_full() {
                                     flush(&mut writer, &mut unwritten).await?;

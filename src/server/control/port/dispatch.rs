@@ -46,6 +46,7 @@ impl ServerState {
                 | ControlRequest::ReadBackup { .. }
                 | ControlRequest::Journal
                 | ControlRequest::CheckReturn
+                | ControlRequest::Report
         ) {
             return match self.authorize(peer, &request, if_unchanged) {
                 Ok(()) => self.read(peer, request, waiter),
@@ -125,6 +126,7 @@ impl ServerState {
                 Err(message) => ControlReply::Refused { code: RefusalCode::Invalid, message },
             }),
             ControlRequest::Journal => self.read_journal(waiter),
+            ControlRequest::Report => self.spawn_reply(0, self.spec.node.report_now(), waiter),
             ControlRequest::CheckReturn => {
                 let checked = self.spec.node.check_return();
                 let reply = async move {
@@ -323,6 +325,7 @@ impl ServerState {
             | ControlRequest::ReadBackup { .. }
             | ControlRequest::CrashFor { .. }
             | ControlRequest::CheckReturn
+            | ControlRequest::Report
             | ControlRequest::Journal => {
                 Err(Refused::new(RefusalCode::Invalid, "a node does not support this request"))
             }
@@ -382,6 +385,7 @@ fn describe(request: &ControlRequest) -> String {
         ControlRequest::HealLinks(links) => format!("heal {links}"),
         ControlRequest::FailDisk | ControlRequest::FailDiskFor { .. } => "fail-disk".into(),
         ControlRequest::CrashFor { ttl_ms, .. } => format!("crash for {ttl_ms} ms"),
+        ControlRequest::Report => "report the state".into(),
         ControlRequest::CheckReturn => "check whether the node would come back".into(),
         ControlRequest::Restart => "restart".into(),
         ControlRequest::Crash => "crash".into(),

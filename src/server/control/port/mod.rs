@@ -78,6 +78,11 @@ pub trait NodeService: Send + Sync + 'static {
         None
     }
 
+    /// Has the node report now. Resolves to `Reported` once `node_state` is newer than this call.
+    fn report_now(&self) -> BoxFuture<'static, ControlReply> {
+        Box::pin(std::future::ready(ControlReply::Reported))
+    }
+
     /// Returns the node's current state. The control server fills in the faults and the console
     /// statistics afterwards.
     fn node_state(&self) -> NodeState;

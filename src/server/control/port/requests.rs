@@ -163,6 +163,6 @@ fn size(reply: &ControlReply) -> usize {
             ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::SessionExpired => 0,
         },
         // These replies are never cached, so their size does not matter.
-        ControlReply::Backup(_) | ControlReply::Journal(_) => 0,
+        ControlReply::Backup(_) | ControlReply::Journal(_) | ControlReply::Reported => 0,
     }
 }

@@ -4,6 +4,7 @@
 mod agreement;
 mod etcd_3_6;
 mod generated;
+mod glance;
 #[cfg(target_os = "linux")]
 mod live;
 mod outputs;

@@ -174,8 +174,15 @@ fn replay_prints_all_events_of_long_recording() {
 
 #[test]
 fn documented_limits_match_code() {
-    let files =
-        [input::SETTINGS, input::CREDENTIALS, input::SCRIPT, input::RECORDING, input::COMMAND_LINE, input::TRACE_LINE];
+    let files = [
+        input::SETTINGS,
+        input::CREDENTIALS,
+        input::SCRIPT,
+        input::RECORDING,
+        input::COMMAND_LINE,
+        input::TRACE_LINE,
+        input::TRACES,
+    ];
     let size = |bytes: usize| exact_size(bytes as u64);
     let count = |count: usize| grouped(count as u64);
     let others = [
@@ -194,7 +201,7 @@ fn documented_limits_match_code() {
         ("rate of a drill", grouped(drill::RATE_MAX.into()) + "/s"),
         ("recording of a dashboard or drill", size(raft_tui::recording::DEFAULT_LIMIT_BYTES)),
         ("recording with `--record`", size(raft_tui::recording::FILE_LIMIT_BYTES)),
-        ("moments in an HTML export", count(story::MAX_FRAMES)),
+        ("moments in an HTML export or a cast", count(story::MAX_FRAMES)),
         ("events in an HTML export", count(story::EVENTS_MAX)),
         ("messages in an HTML export", count(story::MESSAGES_MAX)),
     ];
