@@ -67,7 +67,8 @@ fn format_2_block(times: [u64; 3], records: &[TimedRecord]) -> Result<Vec<u8>> {
     let prefixed = |bytes: Vec<u8>| [&(bytes.len() as u32).to_le_bytes(), bytes.as_slice()].concat();
     let records = records.iter().map(|record| codec::encode(record).map(prefixed)).collect::<Result<Vec<_>, _>>()?;
     let rest =
-        [times.map(u64::to_le_bytes).concat(), prefixed(lz4_flex::compress_prepend_size(&records.concat()))].concat();
+        [times.map(u64::to_le_bytes).concat(), prefixed(lz4_flex::block::compress_prepend_size(&records.concat()))]
+            .concat();
     Ok([b"\x8bblock\r\n".as_slice(), &xxh3_64(&rest).to_le_bytes(), &rest].concat())
 }
 

@@ -1,5 +1,5 @@
 # Build from the repository root: docker build -f deploy/Dockerfile -t raft-tui .
-FROM rust:1-alpine AS build
+FROM rust:1.100-alpine AS build
 RUN apk add --no-cache musl-dev
 WORKDIR /source
 COPY . .

@@ -32,7 +32,7 @@ jobs:
     timeout-minutes: 60
     # The scripts install Debian packages, and the tests create network namespaces.
     container:
-      image: rust:1-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v6

@@ -76,7 +76,7 @@ pub(super) fn decompress(compressed: &[u8]) -> Option<Vec<Vec<u8>>> {
         return None;
     }
     if header & COLUMNS == 0 {
-        return Some(split(&lz4_flex::decompress(data, size).ok()?)?.into_iter().map(<[u8]>::to_vec).collect());
+        return Some(split(&lz4_flex::block::decompress(data, size).ok()?)?.into_iter().map(<[u8]>::to_vec).collect());
     }
     let mut stored = vec![0; size + 4];
     ZlibDecoder::new(data).read_exact(&mut stored).ok()?;

@@ -148,5 +148,5 @@ pub(super) fn convert(block: &Block) -> Result<Block, BlockError> {
         bytes.extend_from_slice(&encoded);
     }
     // This runs whenever the file is opened, so use the faster compression.
-    Ok(Block { compressed: lz4_flex::compress_prepend_size(&bytes).into(), ..*block })
+    Ok(Block { compressed: lz4_flex::block::compress_prepend_size(&bytes).into(), ..*block })
 }

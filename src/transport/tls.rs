@@ -345,9 +345,15 @@ impl Tls {
     }
 }
 
+/// Returns the cryptography of all TLS connections.
+#[expect(deprecated, reason = "ring lacks post-quantum key exchange, but builds far faster than aws-lc")]
+pub fn provider() -> Arc<CryptoProvider> {
+    Arc::new(crypto::ring::default_provider())
+}
+
 impl TlsState {
     fn trusting(ca: &Path) -> Result<Self, TlsError> {
-        let provider = Arc::new(crypto::ring::default_provider());
+        let provider = provider();
         let client = client_builder(&provider, Arc::new(read_roots(ca)?));
         let client = client.map_err(|error| no_certificate(ca, &error))?.with_no_client_auth();
         Ok(Self { connector: connector(client), acceptors: None, identity: None })
@@ -384,7 +390,7 @@ impl NodeIdentity {
 /// Verifies a certificate chain for both server and client use, because a node acts as both.
 fn verify(chain: &[CertificateDer<'_>], roots: &Arc<RootCertStore>) -> Result<(), rustls::Error> {
     let (first, intermediates) = chain.split_first().ok_or(rustls::Error::NoCertificatesPresented)?;
-    let provider = Arc::new(crypto::ring::default_provider());
+    let provider = provider();
     let now = UnixTime::now();
     let algorithms = provider.signature_verification_algorithms.all;
     verify_server_cert_signed_by_trust_anchor(
@@ -451,7 +457,7 @@ impl FileContents {
     }
 
     fn parse(&self, files: &NodeFiles) -> Result<TlsState, TlsError> {
-        let provider = Arc::new(crypto::ring::default_provider());
+        let provider = provider();
         let trusted = parse_certificates(&files.ca, &self.ca)?;
         let roots = Arc::new(root_store(&files.ca, &trusted)?);
         let chain = parse_certificates(&files.cert, &self.cert)?;

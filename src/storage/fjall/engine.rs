@@ -3,7 +3,7 @@
 //! The log needs atomic, synced batches and ordered reads. Tests substitute a journal on simulated
 //! files, to check the real write order on disks that lose, tear and reorder writes.
 //!
-//! With fjall 3.1.13, avoid `clear()`, don't use a database after an error, and drop every handle
+//! With fjall 3.1.14, avoid `clear()`, don't use a database after an error, and drop every handle
 //! before reopening it. We run a single worker and trigger flushes explicitly
 //! (`Fjall::flush_if_full`). A second worker would spin at 100% CPU while the first one flushes,
 //! and a worker that receives flush requests from commits fills its own queue and deadlocks.

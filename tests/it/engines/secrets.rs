@@ -103,7 +103,8 @@ pub(super) fn write_files_for(dir: &Path, names: Vec<String>) -> Result<TlsAccep
     let certificate = CertificateParams::new(names)?.signed_by(&key, &ca)?;
     fs::write(dir.join("cert.pem"), certificate.pem())?;
     fs::write(dir.join("key.pem"), key.serialize_pem())?;
-    let config = rustls::ServerConfig::builder()
+    let config = rustls::ServerConfig::builder_with_provider(raft_tui::transport::tls::provider())
+        .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(vec![certificate.der().clone()], key.serialize_der().try_into()?)?;
     Ok(Arc::new(config).into())

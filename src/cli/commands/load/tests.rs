@@ -166,7 +166,7 @@ fn values_have_the_requested_size_and_do_not_compress() {
         let Call::Set(value) = picker.pick().call else { panic!("the mix has only `set`") };
         assert_eq!(value.len(), size);
         assert!(value.iter().all(u8::is_ascii_graphic));
-        assert!(lz4_flex::compress(&value).len() > size * 9 / 10);
+        assert!(lz4_flex::block::compress(&value).len() > size * 9 / 10);
     }
 }
 

@@ -8,7 +8,7 @@ use p521::ecdsa::signature::Signer as _;
 use p521::ecdsa::signature::hazmat::PrehashVerifier as _;
 use ring::digest::{self, SHA256, SHA384, SHA512};
 use rustls::crypto::WebPkiSupportedAlgorithms;
-use rustls::crypto::ring::{default_provider, sign::any_supported_type};
+use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::alg_id::{ECDSA_P256, ECDSA_P384, ECDSA_P521, ECDSA_SHA256, ECDSA_SHA384, ECDSA_SHA512};
 use rustls::pki_types::{
     AlgorithmIdentifier, InvalidSignature, PrivateKeyDer, SignatureVerificationAlgorithm, SubjectPublicKeyInfoDer,
@@ -85,7 +85,7 @@ impl SignatureVerificationAlgorithm for Ecdsa {
 
 /// ring's algorithms and [`ADDED`]. In TLS 1.2, an ECDSA scheme fixes the hash but not the curve.
 pub(in crate::engine::polled) static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-    let base = default_provider().signature_verification_algorithms;
+    let base = crate::transport::tls::provider().signature_verification_algorithms;
     let added = || ADDED.iter().map(|it| it as &'static dyn SignatureVerificationAlgorithm);
     let with_hash = |id: AlgorithmIdentifier| added().filter(move |it| it.signature_alg_id() == id);
     let mut mapping = base.mapping.to_vec();

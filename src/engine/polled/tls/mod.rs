@@ -167,7 +167,7 @@ fn has_expired(own: &CertifiedKey) -> bool {
 }
 
 fn client_config(verifier: Arc<dyn ServerCertVerifier>) -> ClientConfig {
-    ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    ClientConfig::builder_with_provider(tls::provider())
         .with_safe_default_protocol_versions()
         .expect("ring supports the default versions")
         .dangerous()

@@ -31,7 +31,7 @@ async fn handshake(
     host: &str,
     version: &'static SupportedProtocolVersion,
 ) -> String {
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    let config = ServerConfig::builder_with_provider(tls::provider())
         .with_protocol_versions(&[version])
         .unwrap()
         .with_no_client_auth()
