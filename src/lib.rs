@@ -58,7 +58,7 @@ pub mod model;
 pub mod transport;
 
 #[doc(hidden)]
-pub mod check;
+pub mod safety;
 
 #[doc(hidden)]
 pub mod node;

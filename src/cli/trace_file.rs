@@ -13,8 +13,8 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 
-use crate::check::trace::TraceLine;
 use crate::node::tracer::TraceSink;
+use crate::safety::trace::TraceLine;
 use crate::util::output;
 use crate::util::sync::lock;
 

@@ -13,8 +13,8 @@ use futures_util::{StreamExt as _, stream};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use crate::check::history::Call;
 use crate::model::Operation;
+use crate::safety::history::Call;
 use crate::session::Session;
 use crate::session::outcome::{OperationOutcome, operation};
 

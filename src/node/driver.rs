@@ -32,7 +32,6 @@ use super::ticker::Ticker;
 use super::tracer::{NodeSink, Tracer};
 use super::writer::{self, DiskReply, OpenStore, Writer};
 use super::{FrozenState, Node, NodeInput, NodeOutput};
-use crate::check::trace::TraceRecord;
 use crate::machine::StateMachine;
 use crate::machine::sessions::SessionRequest;
 use crate::model::TICK;
@@ -40,6 +39,7 @@ use crate::raft::{
     Conditions, Epoch, EventKind, Index, LogPosition, NodeId, Options, PeerResources, Raft, Remembered, TICK_US,
     Ticket, TransferError,
 };
+use crate::safety::trace::TraceRecord;
 use crate::storage::faulty::FaultHandle;
 use crate::transport::Link;
 use crate::transport::alarm::{AlarmKind, Problem};

@@ -12,11 +12,11 @@ use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use super::{NodeInput, NodeOutput};
-use crate::check::trace::{TraceLine, TraceRecord, command_hash, message};
 use crate::raft::{
     Cause, Configuration, Digest, Entry, Envelope, Epoch, Event, EventKind, HardState, Index, LogPosition, NodeId,
     Persist, Recovered, SnapshotMeta, Term,
 };
+use crate::safety::trace::{TraceLine, TraceRecord, command_hash, message};
 use crate::util::sync::lock;
 
 /// The state of one node's trace: the last sequence number, the number of lines dropped since then,

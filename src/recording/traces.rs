@@ -10,7 +10,6 @@ use std::sync::Arc;
 use serde::Deserialize;
 
 use super::{Record, Recording, SessionRecorder};
-use crate::check::trace::line::{ReadFrom, ReadLine, ReadMessage};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterView, EngineInfo, LogFacts, MemberLabel, Metrics, NativeReport, NodeReport,
     NodeView, Pace, RunState, SentMessage,
@@ -19,6 +18,7 @@ use crate::raft::{
     Cause, Configuration, Digest, Epoch, Event, EventKind, HardState, Index, LogPosition, LogVersion, MessageKind,
     NodeId, Role, Status, Term, TermRun,
 };
+use crate::safety::trace::line::{ReadFrom, ReadLine, ReadMessage};
 use crate::util::input::TRACES;
 use crate::util::labels::LABELED;
 use crate::util::text::sanitize_str;

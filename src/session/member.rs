@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::check::revisions::RevisionSample;
 use crate::model::exchange::{
     ConnectionState, ControlReply, FaultView, Member, NodeEvent, Precondition, RequestError, SubscriptionLevel,
 };
@@ -23,6 +22,7 @@ use crate::model::{
     NodeReport, PeerContact, RefusalCode, RunState, SentMessage, Supported,
 };
 use crate::raft::{Epoch, NodeId, Role, Term};
+use crate::safety::revisions::RevisionSample;
 use crate::transport::net::BoxFuture;
 use crate::util::time::ClusterTime;
 

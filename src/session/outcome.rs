@@ -5,12 +5,12 @@
 use bytes::Bytes;
 
 use super::{NoReply, Reply};
-use crate::check::history::{Call, EncodedCall, HistoryEvent};
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::narrate::{self, safe};
 use crate::model::{Answer, Operation, ReadLevel, RefusalCode};
 use crate::node::ClientOutcome;
 use crate::raft::{Index, NodeId, Term};
+use crate::safety::history::{Call, EncodedCall, HistoryEvent};
 
 /// The outcome of a client operation.
 #[derive(Clone, Debug, PartialEq, Eq)]

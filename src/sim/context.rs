@@ -6,9 +6,9 @@ use super::coverage::{Coverage, Situation};
 use super::events::{EventQueue, SimEvent};
 use super::plan::{RunPlan, Stream};
 use super::trace::{TextSink, Trace};
-use crate::check::{Checker, Violation};
 use crate::raft::Configuration;
 use crate::raft::rng::Rng;
+use crate::safety::{Checker, Violation};
 
 /// A value, or the violation that ends the run.
 pub(super) type Checked<T> = Result<T, Box<Violation>>;

@@ -8,7 +8,7 @@
 //! Every mutant in the source is listed in one of these two places, and every listed mutant exists.
 //! To find the bugs themselves, search for `mutant!` and `mutants::on`.
 
-use crate::check::Property;
+use crate::safety::Property;
 
 /// A variant of the program with one deliberate bug.
 #[derive(Clone, Copy, Debug)]

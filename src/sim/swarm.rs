@@ -6,7 +6,7 @@
 use super::coverage::Coverage;
 use super::plan::{Limits, Profile, RunPlan};
 use super::world::{RunReport, World};
-use crate::check::Property;
+use crate::safety::Property;
 
 /// Runs one seed.
 #[must_use]

@@ -10,11 +10,11 @@ use std::sync::mpsc::{Receiver, sync_channel};
 
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::check::trace::TraceLine;
 use crate::node::meters::LogFacts;
 use crate::node::tracer::{NodeSink, TraceSink};
 use crate::node::{Node, NodeOutput};
 use crate::raft::{Event, NodeId, Status};
+use crate::safety::trace::TraceLine;
 
 /// The capacity of the trace queue, in lines. The queue is drained after every event, and one event
 /// produces far fewer lines.

@@ -14,10 +14,10 @@ use super::host::{Hosts, PlannedCrash, host_index, node_id};
 use super::network::Network;
 use super::plan::{RunPlan, SECOND};
 use super::trace::{LineSink, TextSink};
-use crate::check::{CheckResult, Violation};
 use crate::node::driver::HaltReason;
 use crate::node::{Node, NodeInput, NodeOutput};
 use crate::raft::{Envelope, EventKind, Role, TransferError};
+use crate::safety::{CheckResult, Violation};
 
 #[cfg(test)]
 use super::observers::{InterventionCallback, Observer, StallObserver};

@@ -14,22 +14,22 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ("model", "raft machine"),
     ("storage", "raft machine model"),
     ("transport", "raft model"),
-    ("check", "raft machine model"),
-    ("node", "raft machine storage model transport check"),
-    ("harness", "raft check"),
+    ("safety", "raft machine model"),
+    ("node", "raft machine storage model transport safety"),
+    ("harness", "raft safety"),
     ("server", "raft machine storage transport node model"),
-    ("sim", "raft machine storage model transport check node"),
+    ("sim", "raft machine storage model transport safety node"),
     ("insight", "raft model"),
-    ("recording", "raft check model"),
+    ("recording", "raft safety model"),
     ("logs", "model insight"),
-    ("session", "raft machine storage transport check node model insight"),
-    ("engine", "raft machine storage transport check node model server sim session"),
+    ("session", "raft machine storage transport safety node model insight"),
+    ("engine", "raft machine storage transport safety node model server sim session"),
     ("embed", "raft machine storage transport node model server session engine"),
-    ("drill", "raft machine transport check model insight recording session"),
+    ("drill", "raft machine transport safety model insight recording session"),
     ("tui", "raft model insight recording session drill"),
     (
         "cli",
-        "raft machine storage transport check node harness model server sim insight recording logs session engine drill tui",
+        "raft machine storage transport safety node harness model server sim insight recording logs session engine drill tui",
     ),
 ];
 
@@ -47,7 +47,7 @@ const CRATE_USERS: &[(&str, &[&str])] = &[
 const PURE: &[&str] = &[
     "raft/",
     "machine/",
-    "check/",
+    "safety/",
     "sim/",
     "harness/",
     "util/codec.rs",
@@ -113,7 +113,7 @@ const KV_STORE_USERS: &[&str] = &[
     "cli/commands/submit.rs",
     "cli/notes.rs",
     // The history checker and the simulated clients depend on the meaning of key-value commands.
-    "check/",
+    "safety/",
     "sim/",
 ];
 

@@ -21,7 +21,6 @@ use tokio::time::timeout;
 
 use super::outcome::{OperationOutcome, operation};
 use super::{Endpoints, ShutdownSignal};
-use crate::check::history::{self, HistoryEvent, HistoryRecord, InvalidRecord};
 use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, with_causes};
 use crate::cli::plain::{ReadLine, read_lines};
@@ -30,6 +29,7 @@ use crate::machine;
 use crate::machine::kv::{KEY_MAX, KvPage, LIST_DEFAULT, LIST_MAX};
 use crate::model::{Operation, ReadLevel, RefusalCode, Refused};
 use crate::raft::NodeId;
+use crate::safety::history::{self, HistoryEvent, HistoryRecord, InvalidRecord};
 use crate::session::{ClusterError, Session};
 use crate::util::codec::describe_json_error;
 use crate::util::text::{clip, sanitize_str};

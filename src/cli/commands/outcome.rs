@@ -3,9 +3,9 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::check::history::text;
 use crate::insight::report::{Number, VERSION};
 use crate::machine::ReplyValue;
+use crate::safety::history::text;
 pub(crate) use crate::session::outcome::{OperationOutcome, operation};
 use crate::util::codec::EXACT_MAX;
 

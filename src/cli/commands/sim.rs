@@ -15,13 +15,13 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 
 use super::LineOutputArguments;
-use crate::check::history::{self, HistoryRecord};
-use crate::check::trace::TraceLine;
 use crate::cli::Exit;
 use crate::cli::frontend::{AppearanceArguments, FrontendArguments};
 use crate::cli::telemetry;
 use crate::engine::native::{self, RunScript, SeedPlan, Spec};
 use crate::insight::report::VERSION;
+use crate::safety::history::{self, HistoryRecord};
+use crate::safety::trace::TraceLine;
 use crate::sim::mutants::CATALOG;
 use crate::sim::swarm::{self, Shrunk, SwarmTotals};
 use crate::sim::{EVENTS_MAX, Limits, Profile, RunPlan, RunReport, Situation, World};

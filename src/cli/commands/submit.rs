@@ -9,7 +9,6 @@ use clap::Args;
 
 use super::outcome::OperationOutcome;
 use super::{Endpoints, Output, OutputArguments};
-use crate::check::history::text;
 use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::{Exit, notes};
 use crate::machine::kv::{KEY_MAX, KvQuery, LIST_MAX, VALUE_MAX, print_word};
@@ -17,6 +16,7 @@ use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Answer, Operation, ReadLevel, RefusalCode, values};
 use crate::raft::NodeId;
+use crate::safety::history::text;
 use crate::session::Session;
 use crate::util::units::{counted, exact_size};
 

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
-use crate::check::traces::TraceChecker;
 use crate::cli::Exit;
+use crate::safety::traces::TraceChecker;
 use crate::util::input::{self, TRACE_LINE};
 use crate::util::output;
 use crate::util::text::sanitize_str;

@@ -12,8 +12,6 @@ use futures_util::{StreamExt as _, stream};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::elapsed;
-use crate::check::Violation;
-use crate::check::history::{Call, CallResult, HistoryEvent};
 use crate::drill::verify::key_history::check_all;
 use crate::drill::verify::ledger::Ledger;
 use crate::drill::verify::markers::Markers;
@@ -21,6 +19,8 @@ use crate::drill::workload::{Generator, Pacing, Workload, concurrency, remove_ke
 use crate::machine::ReplyValue;
 use crate::model::{Operation, ReadLevel};
 use crate::raft::NodeId;
+use crate::safety::Violation;
+use crate::safety::history::{Call, CallResult, HistoryEvent};
 use crate::session::Session;
 use crate::session::outcome::{OperationOutcome, operation};
 use crate::util::mutants::mutant;

@@ -11,9 +11,9 @@ use bytes::Bytes;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use crate::check::history::Call;
 use crate::drill::verify::ledger::{PREFIX, decode_name, encode_name};
 use crate::machine::ReplyValue;
+use crate::safety::history::Call;
 use crate::session::Session;
 use crate::session::outcome::{OperationOutcome, operation};
 

@@ -10,7 +10,6 @@ use super::lock::DrillLock;
 use super::probes::RunningProbe;
 use super::sight::silent_for;
 use super::{Runner, elapsed};
-use crate::check::live::SafetyVerdict;
 use crate::drill::PACE;
 use crate::drill::report::measured::BlindSpot;
 use crate::drill::report::verdict::{DrillVerdict, Finding};
@@ -19,6 +18,7 @@ use crate::drill::verify::evaluate::Sample;
 use crate::drill::verify::watch::{ConditionWatch, MAX_GAP};
 use crate::model::{ClusterEventKind, ClusterView, NodeView};
 use crate::raft::EventKind;
+use crate::safety::live::SafetyVerdict;
 use crate::util::time::RealTime;
 
 /// The interval between two samples of the cluster. Nodes report every 50 ms.

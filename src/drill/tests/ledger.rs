@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::check::clients::check_history;
-use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
 use crate::drill::report::measured::Measured;
 use crate::drill::verify::key_history::check_all;
 use crate::drill::verify::ledger::{ClientRequest, Ledger};
 use crate::drill::verify::markers::Markers;
 use crate::raft::Term;
 use crate::raft::rng::Rng;
+use crate::safety::clients::check_history;
+use crate::safety::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
 
 const CLIENTS: usize = 3;
 

@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::check::Violation;
-use crate::check::clients::check_history;
-use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord};
+use crate::safety::Violation;
+use crate::safety::clients::check_history;
+use crate::safety::history::{Call, CallResult, HistoryEvent, HistoryRecord};
 use crate::util::codec;
 
 /// The initial buffer size, which fits the typical 200 operations on a key. Growing thousands of

@@ -13,9 +13,9 @@ use serde::Serialize;
 
 use super::key_history::KeyHistory;
 use super::markers::Markers;
-use crate::check::history::{Call, CallResult, HistoryEvent, Recorder};
 use crate::drill::report::measured::{BlindSpot, Measured};
 use crate::raft::rng::Rng;
+use crate::safety::history::{Call, CallResult, HistoryEvent, Recorder};
 use crate::util::text::sanitize;
 use crate::util::time::{Span as _, micros, optional_micros, whole_micros};
 

@@ -4,9 +4,9 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::check::revisions::RevisionSample;
 use crate::engine::polled::limits::{check_count, check_member_count};
 use crate::engine::polled::reading::SourceError;
+use crate::safety::revisions::RevisionSample;
 
 const URLS_PER_MEMBER_MAX: usize = 32;
 const KEYS_MAX: usize = 500_000;

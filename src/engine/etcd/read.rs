@@ -11,7 +11,6 @@ use serde::Deserialize;
 
 use super::messages::{MemberListResponse, ResponseHeader, StatusResponse};
 use super::signals;
-use crate::check::revisions::RevisionSample;
 use crate::engine::polled::limits::{self, check_count, check_member_count};
 use crate::engine::polled::page::Page as _;
 use crate::engine::polled::prometheus::{self, Metrics};
@@ -23,6 +22,7 @@ use crate::model::signal::{Reading, Value};
 use crate::model::{AlarmKind, Cause, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
+use crate::safety::revisions::RevisionSample;
 use crate::util::time::ClusterDuration;
 
 /// The election timeouts that etcd accepts, in milliseconds.

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::check::revisions::RevisionSample;
 use crate::model::signal::Reading;
 use crate::model::{AlarmKind, Cause, ConnectFailure, Figure, PeerContact};
 use crate::raft::Role;
 use crate::raft::event::ProgressMode;
+use crate::safety::revisions::RevisionSample;
 
 /// The contents of one reply. Values that the reply does not include are `None` or empty.
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -10,9 +10,9 @@ use super::dump::dump;
 use super::fields::{Fields, by_node, bytes, invalid, node, number, one_or_many};
 use super::recorder::{Messages, Recorder, Report};
 use super::{CommandError, VERSION};
-use crate::check::trace::{Json, message};
 use crate::harness::{Cores, DELIVERIES_MAX, Stored};
 use crate::raft::{Configuration, Envelope, HardState, Index, LogPosition, MemberChange, NodeId, Options, Term, Ticks};
+use crate::safety::trace::{Json, message};
 use crate::util::codec;
 
 /// The names of all commands.

@@ -5,9 +5,9 @@
 use super::commands::CommandResult;
 use super::fields::{Fields, one_or_many};
 use super::recorder::Recorder;
-use crate::check::trace::Json;
 use crate::harness::{Core, Cores};
 use crate::raft::{PeerStatus, Persist, Raft, Role, Status, Ticks};
+use crate::safety::trace::Json;
 
 /// The node fields that are shown by default.
 const DEFAULT_FIELDS: [&str; 15] = [

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use serde_json::{Map, Value};
 
 use super::CommandError;
-use crate::check::trace::json::from_base64;
 use crate::raft::{MessageKind, NodeId};
+use crate::safety::trace::json::from_base64;
 use crate::util::codec::describe_json_error;
 use crate::util::text::first_chars;
 

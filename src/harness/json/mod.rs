@@ -12,8 +12,8 @@ mod fields;
 mod recorder;
 
 use super::Cores;
-use crate::check::trace::Json;
 use crate::raft::{Index, NodeId};
+use crate::safety::trace::Json;
 use crate::util::text::sanitize_str;
 use fields::Fields;
 use recorder::Recorder;

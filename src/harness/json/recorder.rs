@@ -4,9 +4,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::check::trace::{Json, message};
 use crate::harness::{Activity, Core, LossReason, Observer};
 use crate::raft::{Envelope, Epoch, EventKind, Input, MessageKind, NodeId, Outcome, OutgoingMessage, Ticket};
+use crate::safety::trace::{Json, message};
 
 /// A list of messages, each as its kind and its JSON form.
 pub(super) type Messages = Vec<(MessageKind, Json)>;

@@ -4,8 +4,6 @@ use std::sync::mpsc::{Receiver, sync_channel};
 
 use bytes::Bytes;
 
-use crate::check::trace::json::{base64, from_base64};
-use crate::check::trace::{Json, TraceLine, TraceRecord, command_hash, message};
 use crate::machine::ReplicatedState;
 use crate::machine::kv::{self, KvStore};
 use crate::node::tracer::{TraceSink, Tracer};
@@ -17,6 +15,8 @@ use crate::raft::{
     Configuration, Digest, Entry, EntryKind, Envelope, Epoch, HardState, Index, LogPosition, Message, NodeId, Options,
     Raft, Recovered, SyncPoint, Term, Ticket,
 };
+use crate::safety::trace::json::{base64, from_base64};
+use crate::safety::trace::{Json, TraceLine, TraceRecord, command_hash, message};
 
 fn text(json: &Json) -> String {
     serde_json::to_string(json).unwrap()

@@ -1,12 +1,12 @@
 //! Tests for replaying node traces in the dashboard.
 
-use crate::check::traces::{TraceChecker, UnreadableLine};
 use crate::model::grammar::Grammar;
 use crate::model::narrate::describe_event;
 use crate::model::{ClusterView, RunState};
 use crate::raft::{Index, NodeId, Role, Term};
 use crate::recording::Record;
 use crate::recording::traces::Traces;
+use crate::safety::traces::{TraceChecker, UnreadableLine};
 use crate::sim::{Limits, Profile, RunPlan, World};
 use crate::support::screen::Screen;
 use crate::support::views;
@@ -66,10 +66,10 @@ fn simulator_trace_replays_to_final_state() {
     for seed in 1..=sweep(1, 8) {
         let mut traces = Traces::default();
         let mut applied = Vec::new();
-        let mut take = |line: &crate::check::trace::TraceLine| {
+        let mut take = |line: &crate::safety::trace::TraceLine| {
             let json = serde_json::to_string(&line.json()).expect("the trace line should serialize");
             traces.add_line(&json).unwrap_or_else(|why| panic!("{json}: {why}"));
-            if let crate::check::trace::TraceRecord::Apply { at, .. } = line.record {
+            if let crate::safety::trace::TraceRecord::Apply { at, .. } = line.record {
                 applied.push((line.node, at.index));
             }
         };

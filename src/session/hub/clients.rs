@@ -22,8 +22,6 @@ use super::other_clusters::Witnesses;
 use super::rollback::{Audit, Rollback};
 use super::safety::{self, SharedChecker};
 use super::sessions::{ClientSessions, Sequence};
-use crate::check::history::EncodedCall;
-use crate::check::live::Invocation;
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::model::TICK;
@@ -33,6 +31,8 @@ use crate::model::{Access, Answer, ClientsView, ClusterView, Operation, ReadLeve
 use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, MemberChange, NodeId, Term, Ticks};
+use crate::safety::history::EncodedCall;
+use crate::safety::live::Invocation;
 use crate::session::clock::SessionClock;
 use crate::session::member::{NodeHandle, ReplyResult};
 use crate::transport::net::BoxFuture;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::check::live::SafetyRule;
-use crate::check::revisions::{RevisionSample, outliers};
 use crate::model::{Alarm, AlarmKind, ClusterView, SafetyVerdict};
 use crate::raft::NodeId;
+use crate::safety::live::SafetyRule;
+use crate::safety::revisions::{RevisionSample, outliers};
 use crate::session::member::MemberState;
 
 /// Returns the newest pair of revision samples, one from each member, that satisfies `test`.

@@ -10,13 +10,13 @@ use std::time::Duration;
 use super::Hub;
 use super::nodes::Nodes;
 use super::rollback::Rollback;
-use crate::check::live::{Invocation, LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport};
 use crate::model::{
     Alarm, AlarmKind, Answer, ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, STALE_AGE, SafetyRule,
     SafetyVerdict, SafetyView,
 };
 use crate::node::ClientOutcome;
 use crate::raft::{Index, LogPosition, NodeId};
+use crate::safety::live::{Invocation, LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport};
 use crate::session::member::{MemberIdentity, MemberState};
 use crate::util::sync::lock;
 use crate::util::time::ClusterTime;

@@ -8,10 +8,10 @@
 use bytes::Bytes;
 
 use super::Response;
-use crate::check::history::{Call, HistoryEvent, HistoryRecord, Recorder};
 use crate::machine::kv::KvReply;
 use crate::node::ClientOutcome;
 use crate::raft::{Index, NodeId, Term};
+use crate::safety::history::{Call, HistoryEvent, HistoryRecord, Recorder};
 
 /// Receives the records of a history.
 pub(crate) type HistorySink<'a> = &'a mut (dyn FnMut(&HistoryRecord) + Send);

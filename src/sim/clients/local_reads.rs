@@ -9,11 +9,11 @@
 //! state machine.
 
 use super::Clients;
-use crate::check::{Property, violation};
 use crate::machine::kv::KvQuery;
 use crate::node::{ClientOutcome, NodeInput};
 use crate::raft::Index;
 use crate::raft::rng::Rng;
+use crate::safety::{Property, violation};
 use crate::sim::context::{Checked, Context};
 use crate::sim::coverage::Situation;
 use crate::sim::events::{Action, SimEvent};

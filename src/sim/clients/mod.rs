@@ -22,14 +22,14 @@ use super::coverage::Situation;
 use super::events::{Action, SimEvent};
 use super::host::{Host, Hosts, host_index, node_id};
 use super::plan::{RunPlan, Stream};
-use crate::check::history::Call;
-use crate::check::wing_gong::{KeyEffect, SearchResult};
-use crate::check::{CheckResult, Property, Violation, violation, wing_gong};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::machine::sessions::SessionRequest;
 use crate::node::{ClientOutcome, Node, NodeInput, NodeOutput};
 use crate::raft::rng::Rng;
 use crate::raft::{LogPosition, NodeId};
+use crate::safety::history::Call;
+use crate::safety::wing_gong::{KeyEffect, SearchResult};
+use crate::safety::{CheckResult, Property, Violation, violation, wing_gong};
 use crate::util::mutants;
 
 /// The number of operations on one key before clients move on to a new key.

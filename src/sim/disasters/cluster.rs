@@ -1,10 +1,10 @@
 //! The cluster that a disaster script controls, with helpers for the scripts.
 
-use crate::check::{CheckResult, Property, Violation, violation};
 use crate::machine::kv::{KvCommand, KvQuery};
 use crate::node::{ClientOutcome, Node, NodeInput};
 use crate::raft::rng::Rng;
 use crate::raft::{Configuration, MemberChange, MessageKind, NodeId, Options, Status, Ticket};
+use crate::safety::{CheckResult, Property, Violation, violation};
 use crate::sim::context::Checked;
 use crate::sim::coverage::Coverage;
 use crate::sim::driven::{DrivenPlan, Driver, HostEventKind};

@@ -2,7 +2,7 @@
 //! other.
 
 use super::cluster::{ALL, DataDirectory, SPARE, ScriptedCluster, require};
-use crate::check::CheckResult;
+use crate::safety::CheckResult;
 use crate::sim::coverage::Situation;
 use crate::sim::host::node_id;
 use crate::sim::network::ClusterChange;

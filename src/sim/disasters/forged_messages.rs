@@ -4,7 +4,6 @@
 use bytes::Bytes;
 
 use super::cluster::{ScriptedCluster, require};
-use crate::check::CheckResult;
 use crate::node::{NodeInput, NodeOutput};
 use crate::raft::message::{
     AppendEntries, AppendEntriesReply, AppendOutcome, InstallSnapshot, InstallSnapshotReply, SnapshotOutcome,
@@ -12,6 +11,7 @@ use crate::raft::message::{
 use crate::raft::{
     Batch, Digest, Entry, EntryKind, Envelope, Epoch, Index, LogPosition, Message, SnapshotMeta, Status, Term,
 };
+use crate::safety::CheckResult;
 use crate::sim::coverage::Situation;
 use crate::sim::host::{host_index, node_id};
 

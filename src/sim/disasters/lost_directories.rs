@@ -1,8 +1,8 @@
 //! Scripts in which nodes start on empty, damaged or outdated data directories.
 
 use super::cluster::{ALL, DataDirectory, SPARE, ScriptedCluster, require};
-use crate::check::CheckResult;
 use crate::raft::{Index, MemberChange};
+use crate::safety::CheckResult;
 use crate::sim::coverage::Situation;
 use crate::sim::host::node_id;
 use crate::sim::plan::{MS, SECOND};

@@ -13,7 +13,7 @@ mod rollbacks;
 use self::cluster::ScriptedCluster;
 use super::context::Context;
 use super::plan::Stream;
-use crate::check::{CheckResult, Violation};
+use crate::safety::{CheckResult, Violation};
 
 struct Script {
     name: &'static str,

@@ -2,9 +2,9 @@
 //! cannot detect such a rollback.
 
 use super::cluster::{ALL, ScriptedCluster, require};
-use crate::check::CheckResult;
 use crate::node::Node;
 use crate::raft::{Index, MessageKind};
+use crate::safety::CheckResult;
 use crate::sim::context::Checked;
 use crate::sim::coverage::Situation;
 use crate::sim::host::node_id;

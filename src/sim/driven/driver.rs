@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::check::CheckResult;
 use crate::machine::kv::KvQuery;
 use crate::machine::sessions::{SessionRequest, Stamp};
 use crate::node::driver::HaltReason;
 use crate::node::{ClientOutcome, FrozenState, NodeInput, NodeOutput};
 use crate::raft::{Event, Index, NodeId, Ticket, TransferError};
+use crate::safety::CheckResult;
 use crate::sim::context::{Checked, Context};
 use crate::sim::host::node_id;
 

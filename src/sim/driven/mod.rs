@@ -17,12 +17,12 @@ use super::host::{DrivenReport, PlannedCrash, host_index, node_id};
 use super::network::{MessageLabel, Received};
 use super::plan::{Baseline, RunPlan};
 use super::world::World;
-use crate::check::{CheckResult, Violation};
 use crate::machine::kv::KvCommand;
 use crate::machine::sessions::{SessionLimits, SessionRequest};
 use crate::model::sent::SentMessage;
 use crate::node::{ClientOutcome, NodeInput};
 use crate::raft::{FixedLimits, Index, MessageKind, NodeId, Options, Role, Term, Ticket, Ticks};
+use crate::safety::{CheckResult, Violation};
 use crate::storage::faults::{DiskRules, TornTail};
 use crate::transport::faults::{MessagePattern, Rules};
 

@@ -6,10 +6,10 @@
 //! skip these operations, because timeouts are legitimate there.
 
 use super::healed_nodes::HealedNodes;
-use crate::check::{CheckResult, Property, Violation};
 use crate::node::{ClientOutcome, NodeInput};
 use crate::raft::rng::Rng;
 use crate::raft::{Configuration, EventKind, Index, MemberChange, NodeId, TICK_US, Ticket, TransferError};
+use crate::safety::{CheckResult, Property, Violation};
 use crate::sim::clients::Clients;
 use crate::sim::context::{Checked, Context};
 use crate::sim::coverage::Situation;

@@ -22,12 +22,12 @@ use super::faults::DiskFault;
 use super::host::{Host, Hosts, node_id};
 use super::network::Network;
 use super::plan::{RunPlan, Stream};
-use crate::check::{CheckResult, Property, violation};
 use crate::machine::kv::{KvQuery, KvReply, LIST_MAX};
 use crate::node::{ClientOutcome, Node, NodeInput};
 use crate::raft::event::VoteRefusal;
 use crate::raft::rng::Rng;
 use crate::raft::{EventKind, Index, NodeId, Role, Term, Ticket, TransferError};
+use crate::safety::{CheckResult, Property, violation};
 use crate::transport::faults::{LinkRule, Links};
 
 /// The time within which the healed nodes must make progress again, in virtual microseconds.

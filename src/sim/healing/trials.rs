@@ -13,11 +13,11 @@
 
 use super::healed_nodes::HealedNodes;
 use super::recovery_timeout_us;
-use crate::check::{CheckResult, Property, violation};
 use crate::machine::ApplyContext;
 use crate::machine::kv::KvCommand;
 use crate::raft::rng::Rng;
 use crate::raft::{EventKind, Term};
+use crate::safety::{CheckResult, Property, violation};
 use crate::sim::context::{Checked, Context, Phase};
 use crate::sim::events::{Action, SimEvent};
 use crate::sim::host::{Host, Hosts, node_id};

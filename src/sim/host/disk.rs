@@ -7,7 +7,6 @@
 
 use super::Host;
 use super::Incarnation;
-use crate::check::{CheckResult, Property, violation};
 use crate::machine::kv::KvStore;
 use crate::machine::sessions::SessionLimits;
 use crate::machine::{Frozen, ReplicatedState};
@@ -17,6 +16,7 @@ use crate::node::store_notes::StoreNotes;
 use crate::node::writer::Job;
 use crate::node::{NodeInput, read_chunk};
 use crate::raft::{Base, ChunkRequest, Digest, Index, SnapshotMeta, SnapshotRequest, SyncPoint, Term};
+use crate::safety::{CheckResult, Property, violation};
 use crate::sim::context::{Checked, Context};
 use crate::sim::coverage::Situation;
 use crate::sim::events::{Action, HostTask};

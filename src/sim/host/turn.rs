@@ -5,13 +5,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::Incarnation;
 use super::{Host, Hosts, node_id};
-use crate::check::{CheckResult, Property, violation};
 use crate::machine::sessions::SessionRequest;
 use crate::model::RefusalCode;
 use crate::node::driver::HaltReason;
 use crate::node::writer::Job;
 use crate::node::{ClientOutcome, NodeInput, NodeOutput};
 use crate::raft::{EventKind, Index, Role, Status, TICK_US, Ticket};
+use crate::safety::{CheckResult, Property, violation};
 use crate::sim::context::Context;
 use crate::sim::coverage::Situation;
 use crate::sim::events::HostTask;

@@ -4,10 +4,10 @@
 //! node's thresholds. Once the cluster is healed, there is ample space.
 
 use super::{Host, Hosts, host_index};
-use crate::check::{CheckResult, Property, violation};
 use crate::node::{NodeInput, NodeOutput};
 use crate::raft::rng::Rng;
 use crate::raft::{NodeId, Role};
+use crate::safety::{CheckResult, Property, violation};
 use crate::sim::context::Context;
 use crate::sim::coverage::Situation;
 use crate::sim::events::Action;

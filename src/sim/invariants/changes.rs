@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::leading::LeaderTerm;
 use super::{NodeFacts, ROUNDING_TICKS, Step};
-use crate::check::{CheckResult, Property};
 use crate::node::{ClientOutcome, FailureReason, NodeInput, NodeOutput};
 use crate::raft::{
     Cause, Configuration, Envelope, EventKind, Index, MemberChange, Message, NodeId, Role, Ticket, TransferError,
 };
+use crate::safety::{CheckResult, Property};
 
 const RULE: Property = Property::Answers;
 

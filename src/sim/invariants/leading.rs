@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::{NodeFacts, ROUNDING_TICKS, Step, Turn, is_quorum};
-use crate::check::{CheckResult, Property};
 use crate::raft::event::StepDownReason;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{Configuration, Entry, Envelope, EventKind, Index, Message, NodeId, Role, TICK_US, Term};
+use crate::safety::{CheckResult, Property};
 
 const RULE: Property = Property::Protocol;
 

@@ -1,7 +1,7 @@
 //! Checks each node's protocol invariants directly, after every batch of inputs that the node
 //! processes (a `Turn`).
 //!
-//! The `check` module detects only consequences, such as a stale read or a lost write, and many
+//! The `safety` module detects only consequences, such as a stale read or a lost write, and many
 //! bugs cause those only when several rare faults coincide. The checks here catch the mistake
 //! itself the first time it happens, such as a leader confirming a read with too few replies.
 //!
@@ -23,12 +23,12 @@ use requests::Requests;
 use voting::Voting;
 pub(super) use voting::VotingPromise;
 
-use crate::check::{CheckResult, LogBytes, Property, violation};
 use crate::node::inspection::CollectionSizes;
 use crate::node::{NodeInput, NodeOutput};
 use crate::raft::{
     Configuration, Envelope, Epoch, Event, EventKind, FixedLimits, NodeId, Options, Role, Status, TICK_US, Term,
 };
+use crate::safety::{CheckResult, LogBytes, Property, violation};
 
 /// The maximum rounding difference between a node's tick count and `NodeFacts::awake_us`, in ticks.
 const ROUNDING_TICKS: u64 = 4;

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 
 use super::{ROUNDING_TICKS, Step, is_quorum};
-use crate::check::{CheckResult, Property};
 use crate::raft::event::ProgressMode;
 use crate::raft::message::AppendOutcome;
 use crate::raft::{EventKind, Index, Message, NodeId, Role, Status, Term};
+use crate::safety::{CheckResult, Property};
 
 const RULE: Property = Property::Protocol;
 

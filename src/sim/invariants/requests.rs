@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use super::leading::LeaderTerm;
 use super::{NodeFacts, Step, Turn};
-use crate::check::{CheckResult, LogBytes, Property};
 use crate::node::{ClientOutcome, NodeInput, NodeOutput};
 use crate::raft::{Envelope, Epoch, Index, Message, NodeId, TICK_US, Term, Ticket};
+use crate::safety::{CheckResult, LogBytes, Property};
 
 const RULE: Property = Property::Answers;
 

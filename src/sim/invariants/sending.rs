@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::Step;
-use crate::check::{CheckResult, Property};
 use crate::node::NodeOutput;
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{Entry, Envelope, EventKind, Message, NodeId, Status, Term};
+use crate::safety::{CheckResult, Property};
 
 /// The state needed to check that a node's replies are truthful.
 pub(super) struct Sending {

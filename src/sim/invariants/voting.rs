@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use super::{NodeFacts, ROUNDING_TICKS, Step, Turn, is_quorum, knows_removed};
-use crate::check::{CheckResult, Property};
 use crate::raft::event::VoteRefusal;
 use crate::raft::{Cause, Envelope, Event, EventKind, Message, MessageKind, NodeId, Role, Status, TICK_US, Term};
+use crate::safety::{CheckResult, Property};
 
 const RULE: Property = Property::Protocol;
 

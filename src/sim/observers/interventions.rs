@@ -9,11 +9,11 @@ use bytes::Bytes;
 
 use super::{ObserverEvent, ReportedCluster};
 use super::{freeze_faults, heal_all};
-use crate::check::CheckResult;
 use crate::machine::kv::KvCommand;
 use crate::node::{Node, NodeInput};
 use crate::raft::rng::Rng;
 use crate::raft::{Index, MemberChange, NodeId, Role, Status, Term, Ticket};
+use crate::safety::CheckResult;
 use crate::sim::context::{Checked, Context};
 use crate::sim::events::{Action, SimEvent};
 use crate::sim::faults::{DiskFault, Nemesis};

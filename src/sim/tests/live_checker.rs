@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::check::live::{LiveChecker, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict};
 use crate::model::LogFacts;
 use crate::raft::rng::Rng;
 use crate::raft::status::Status;
 use crate::raft::{Event, NodeId};
+use crate::safety::live::{LiveChecker, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict};
 use crate::sim::{Limits, Profile, RunPlan, TurnReport, World};
 
 const PROFILES: [Profile; 5] = [Profile::Quiet, Profile::Network, Profile::Disk, Profile::Crash, Profile::Everything];

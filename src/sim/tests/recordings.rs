@@ -1,11 +1,11 @@
 //! Verifies the client histories and node traces of simulated runs with checkers that are
 //! independent of the simulator.
 
-use crate::check::Property;
-use crate::check::clients::check_history;
-use crate::check::history::{self, Call, CallResult, HistoryEvent, HistoryRecord};
-use crate::check::trace::TraceLine;
-use crate::check::traces::TraceChecker;
+use crate::safety::Property;
+use crate::safety::clients::check_history;
+use crate::safety::history::{self, Call, CallResult, HistoryEvent, HistoryRecord};
+use crate::safety::trace::TraceLine;
+use crate::safety::traces::TraceChecker;
 use crate::sim::context::Checked;
 use crate::sim::swarm::run;
 use crate::sim::{Limits, Profile, RunPlan, Situation, World};

@@ -9,8 +9,8 @@
 
 use std::io::Write as _;
 
-use raft_tui::check::history::{HistoryEvent, HistoryRecord};
 use raft_tui::raft::Term;
+use raft_tui::safety::history::{HistoryEvent, HistoryRecord};
 use rustix::process::Signal;
 
 use crate::support::load::Load;

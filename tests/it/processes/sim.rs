@@ -5,8 +5,8 @@
 use std::fs;
 use std::path::Path;
 
-use raft_tui::check::clients::check_history;
-use raft_tui::check::history;
+use raft_tui::safety::clients::check_history;
+use raft_tui::safety::history;
 
 use crate::support::command::clean_command;
 use crate::support::nodes::PROGRAM;
@@ -128,7 +128,7 @@ fn history_check_detects_recorded_stale_read() {
     let file = flate2::read::GzDecoder::new(&include_bytes!("../../fixtures/stale-read.jsonl.gz")[..]);
     let text = std::io::read_to_string(file).expect("the fixture should be readable");
     let violation = check_history(&history::read(&text).expect("the history should parse")).unwrap_err();
-    assert_eq!(violation.property, raft_tui::check::Property::Linearizability, "{violation}");
+    assert_eq!(violation.property, raft_tui::safety::Property::Linearizability, "{violation}");
 }
 
 /// The linearizability check must detect stale reads without help from the simulator's own checks.

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 use std::process::{Child, Stdio};
 
-use raft_tui::check::clients::{Summary, check_history};
-use raft_tui::check::history::{self, HistoryRecord};
+use raft_tui::safety::clients::{Summary, check_history};
+use raft_tui::safety::history::{self, HistoryRecord};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::nodes::Nodes;

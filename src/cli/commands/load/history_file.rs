@@ -11,8 +11,8 @@ use std::time::Instant;
 use anyhow::Context as _;
 
 use super::mix::Picked;
-use crate::check::history::{self, HistoryRecord, Recorder};
 use crate::cli::commands::outcome::OperationOutcome;
+use crate::safety::history::{self, HistoryRecord, Recorder};
 
 /// An open history file.
 #[derive(Debug)]

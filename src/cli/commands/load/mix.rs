@@ -9,12 +9,12 @@ use std::str::FromStr;
 use bytes::Bytes;
 
 use super::LoadArguments;
-use crate::check::history::{Call, CallResult, HistoryEvent};
 use crate::cli::commands::outcome::{OperationOutcome, operation};
 use crate::cli::errors::UsageError;
 use crate::model::Operation;
 use crate::model::values::ValueError;
 use crate::raft::rng::Rng;
+use crate::safety::history::{Call, CallResult, HistoryEvent};
 use crate::util::codec::base64;
 use crate::util::text::sanitize_str;
 

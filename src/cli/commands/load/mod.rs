@@ -23,13 +23,13 @@ use tokio::time::Instant;
 
 use super::outcome::OperationOutcome;
 use super::{Endpoints, LineOutputArguments, ShutdownSignal, arming_error, time};
-use crate::check::history::VALUE_MAX;
 use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, UnreachableError};
 use crate::drill::workload::{Generator, Pacing, Workload, remove_keys};
 use crate::machine;
 use crate::model::refusal::UNKNOWN_COMMANDS;
 use crate::model::{Access, Condition, Operation, RefusalCode, values};
+use crate::safety::history::VALUE_MAX;
 use crate::session::handle::is_reached;
 use crate::session::{ClusterError, Session};
 use crate::util::sync::lock;

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use clap::Parser as _;
 
-use crate::check::clients::check_history;
-use crate::check::history::{self, Call, HistoryEvent, VALUE_MAX};
 use crate::cli::commands::load::mix::{Mix, Picker};
 use crate::cli::commands::load::{self, LoadArguments};
 use crate::cli::commands::{Headless, ShutdownSignal};
 use crate::cli::{Arguments, Command, Exit};
 use crate::model::{Operation, Target};
+use crate::safety::clients::check_history;
+use crate::safety::history::{self, Call, HistoryEvent, VALUE_MAX};
 use crate::support::headless::started;
 use crate::support::wait::with_timeout;
 

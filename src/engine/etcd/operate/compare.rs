@@ -8,8 +8,8 @@ use futures_util::future::join_all;
 
 use super::survey::{Problem, Survey, SurveyedMember};
 use super::{EtcdError, POLL_INTERVAL};
-use crate::check::revisions::outliers;
 use crate::engine::etcd::messages::{HashKvRequest, HashKvResponse};
+use crate::safety::revisions::outliers;
 
 /// The timeout is long because `HashKV` scans the whole database.
 const HASH_TIMEOUT: Duration = Duration::from_secs(30);

@@ -7,7 +7,6 @@ use futures_util::future::{join_all, try_join_all};
 
 use super::endpoints::Endpoints;
 use super::{EtcdError, READ_TIMEOUT};
-use crate::check::revisions::RevisionSample;
 use crate::engine::etcd::api::{Api, STATUS};
 use crate::engine::etcd::messages::{KeyRange, Member, StatusResponse};
 pub use crate::engine::plan::Majority as EtcdMajority;
@@ -17,6 +16,7 @@ use crate::model::exchange::RequestError;
 use crate::model::narrate::safe;
 use crate::model::split::lacks_majority_of;
 use crate::raft::{Configuration, Index, NodeId};
+use crate::safety::revisions::RevisionSample;
 
 /// A learner that lacks more entries than this has not caught up.
 const LEARNER_LAG_MAX: u64 = 1_000;

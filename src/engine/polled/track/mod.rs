@@ -15,7 +15,6 @@ use super::directory::{Directory, LeaderCommit};
 use super::outage::{self, Outage};
 use super::rates::Rates;
 use super::reading::{ListedMember, Measurement, RaftPosition, SourceError, SourceReading};
-use crate::check::revisions::RevisionSample;
 use crate::engine::EngineOptions;
 use crate::model::confirmation::Confirmation;
 use crate::model::event::{POLLED_LEADER, POLLED_TERM};
@@ -24,6 +23,7 @@ use crate::model::lag_trend::{LagTrend, Positions};
 use crate::model::timing::{SECOND_LOOK, STUCK_TIME};
 use crate::model::{Cause, ConnectFailure, Figure};
 use crate::raft::{Epoch, NodeId, Role};
+use crate::safety::revisions::RevisionSample;
 use crate::util::text::{clip, safe};
 use crate::util::time::{ClusterTime, RealTime};
 

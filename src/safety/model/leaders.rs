@@ -17,9 +17,9 @@
 
 use super::cluster::{ClusterModel, NodeModel};
 use super::members::is_quorum;
-use crate::check::rules::Elections;
-use crate::check::{CheckResult, Property, violation};
 use crate::raft::{Index, NodeId, Role, Status, Term, format_node_ids};
+use crate::safety::rules::Elections;
+use crate::safety::{CheckResult, Property, violation};
 
 /// Records that `node` claims to lead `term`, and checks that it has the votes of a majority.
 pub(super) fn check_election(

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::check::clients::{Summary, check_history, check_history_with_limit};
-use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
-use crate::check::{Property, Violation};
 use crate::raft::rng::Rng;
+use crate::safety::clients::{Summary, check_history, check_history_with_limit};
+use crate::safety::history::{Call, CallResult, HistoryEvent, HistoryRecord, Recorder};
+use crate::safety::{Property, Violation};
 
 /// A builder for a client history.
 #[derive(Default)]

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::check::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
 use crate::raft::rng::Rng;
+use crate::safety::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
 
 const STEPS: usize = 100_000;
 

@@ -1,12 +1,12 @@
 //! Tests that the live checker detects a violation of each rule, and reports no false positives.
 
-use crate::check::history::EncodedCall;
-use crate::check::live::{
-    LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict, SafetyView,
-};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::model::NativeReport;
 use crate::raft::{Cause, Digest, Epoch, Event, EventKind, Index, LogPosition, NodeId, Role, Term};
+use crate::safety::history::EncodedCall;
+use crate::safety::live::{
+    LiveChecker, OperationEnd, PolledPosition, ReportCoverage, SafetyReport, SafetyRule, SafetyVerdict, SafetyView,
+};
 use bytes::Bytes;
 
 use crate::support::views;

@@ -1,12 +1,12 @@
 //! Tests of the trace checker behind `raft-tui trace check`. Each rule is violated by changing one
 //! line.
 
-use crate::check::Property::{
+use crate::safety::Property::{
     CommittedImmutable, Durability, ElectionSafety, LeaderCompleteness, LogMatching, Monotonic, Order, Promise,
     StateMachineSafety,
 };
-use crate::check::Violation;
-use crate::check::traces::{TraceChecker, TraceCounts, UnreadableLine};
+use crate::safety::Violation;
+use crate::safety::traces::{TraceChecker, TraceCounts, UnreadableLine};
 
 /// A valid trace of two nodes: n1 leads term 1 and commits two entries, which n2 also has. Then n2
 /// restarts and leads term 2.

@@ -7,9 +7,9 @@
 //! log is compared entry by entry with what had been synced to that disk.
 
 use super::cluster::{ClusterModel, LogModel, NodeModel};
-use crate::check::{CheckResult, Property, violation};
 use crate::raft::message::{AppendOutcome, SnapshotOutcome};
 use crate::raft::{Envelope, Index, LogPosition, Message, NodeId, Recovered, Term, format_node_ids};
+use crate::safety::{CheckResult, Property, violation};
 
 /// Checks that everything up to `acknowledged` is on a majority of the disks.
 pub(super) fn check_on_majority(cluster: &ClusterModel, acknowledged: Index) -> CheckResult {

@@ -1,10 +1,10 @@
 //! Tests of the history format and the history recorder.
 
-use crate::check::history::{
-    Call, CallResult, HEADER, HistoryEvent, HistoryRecord, InvalidRecord, Recorder, line, parse, read,
-};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::raft::{Index, NodeId, Term};
+use crate::safety::history::{
+    Call, CallResult, HEADER, HistoryEvent, HistoryRecord, InvalidRecord, Recorder, line, parse, read,
+};
 use bytes::Bytes;
 
 fn bytes(text: &'static str) -> Bytes {

@@ -1,4 +1,4 @@
-//! Tests of the `check` module.
+//! Tests of the `safety` module.
 
 mod history;
 mod history_lines;

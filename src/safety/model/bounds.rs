@@ -19,12 +19,12 @@
 //! the checker's own model of the log.
 
 use super::cluster::{ClusterModel, NodeModel};
-use crate::check::{CheckResult, Property, violation};
 use crate::raft::event::ProgressMode;
 use crate::raft::{
     Entry, EntryKind, Event, EventKind, FixedLimits, Index, NodeId, Options, PeerStatus, READS_WAITING_MAX, Role,
     Status, Term, Ticks,
 };
+use crate::safety::{CheckResult, Property, violation};
 
 /// The resource bounds that follow from a node's options.
 #[derive(Clone, Copy, Debug)]

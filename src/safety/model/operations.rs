@@ -14,9 +14,9 @@ use bytes::Bytes;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::cluster::ClusterModel;
-use crate::check::{CheckResult, Property, Violation, rules, violation};
 use crate::machine::kv::{KvCommand, KvPage, KvQuery, KvReply};
 use crate::raft::{Index, LogPosition, NodeId};
+use crate::safety::{CheckResult, Property, Violation, rules, violation};
 
 /// Tracks the log indexes and results of all client operations, which are identified by number.
 #[derive(Clone, Debug, Default)]

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use crate::check::{CheckResult, Checker, Property};
 use crate::machine::kv::{KvCommand, KvQuery, KvReply};
 use crate::raft::event::ProgressMode;
 use crate::raft::message::{AppendEntriesReply, AppendOutcome};
@@ -11,6 +10,7 @@ use crate::raft::{
     LogPosition, Message, NodeId, Options, PeerStatus, Persist, READS_WAITING_MAX, Raft, Recovered, Role,
     SnapshotRequest, Status, SyncPoint, Term,
 };
+use crate::safety::{CheckResult, Checker, Property};
 
 /// Feeds the checker the scripted actions of a three-node cluster.
 #[derive(Clone)]

@@ -2,9 +2,9 @@
 
 use super::cluster::{ClusterModel, EntryModel, LogModel, NodeModel};
 use super::members::is_quorum;
-use crate::check::{CheckResult, Property, rules, violation};
 use crate::machine::sessions::SessionRequest;
 use crate::raft::{Entry, EntryKind, Epoch, Index, LogPosition, NodeId, Status, TICK_US, Term, format_node_ids};
+use crate::safety::{CheckResult, Property, rules, violation};
 
 /// The maximum speed of a simulated clock, as a multiple of virtual time.
 const CLOCK_SPEED_MAX: u64 = 2;

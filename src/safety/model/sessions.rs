@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::cluster::EntryModel;
-use crate::check::{CheckResult, Property, violation};
 use crate::machine::kv::KvReply;
 use crate::machine::sessions::{SessionLimits, SessionRequest, Stamp};
 use crate::raft::{Index, LogPosition};
+use crate::safety::{CheckResult, Property, violation};
 
 /// The overhead charged for a cached reply, in addition to its length.
 const REPLY_COST_BYTES: u64 = 64;

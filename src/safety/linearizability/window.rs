@@ -14,9 +14,9 @@ use bytes::Bytes;
 
 use super::clients::{effect, format_value};
 use super::wing_gong::{KeyEffect, KeyOperation, SearchResult, search};
-use crate::check::history::{Call, EncodedCall, HistoryEvent};
-use crate::check::{CheckResult, Property, violation};
 use crate::machine::kv::{KvCommand, KvQuery};
+use crate::safety::history::{Call, EncodedCall, HistoryEvent};
+use crate::safety::{CheckResult, Property, violation};
 use crate::util::text::sanitize;
 
 /// The maximum number of keys tracked at the same time.
@@ -39,7 +39,7 @@ const TAINTED_MAX: usize = 4_096;
 
 /// A client operation that has not completed yet.
 #[derive(Debug)]
-pub(in crate::check) struct OpenOperation {
+pub(in crate::safety) struct OpenOperation {
     key: Bytes,
     call: Call,
     invoked: u64,
@@ -68,7 +68,7 @@ struct KeyWindow {
 
 /// The recent operations of clients, grouped by key.
 #[derive(Clone, Debug, Default)]
-pub(in crate::check) struct ClientWindow {
+pub(in crate::safety) struct ClientWindow {
     keys: BTreeMap<Bytes, KeyWindow>,
     /// The keys with a write of unknown outcome, which may take effect at any later time.
     tainted: BTreeSet<Bytes>,
@@ -82,7 +82,7 @@ pub(in crate::check) struct ClientWindow {
 
 impl ClientWindow {
     /// Records an invocation. Returns `None` if the call is not a single-key operation.
-    pub(in crate::check) fn invoked(&mut self, encoded: &EncodedCall) -> Option<OpenOperation> {
+    pub(in crate::safety) fn invoked(&mut self, encoded: &EncodedCall) -> Option<OpenOperation> {
         let (key, call) = match encoded {
             EncodedCall::Command(command) => Call::from_command(&KvCommand::decode(command).ok()?),
             EncodedCall::Query(query) => Call::from_query(&KvQuery::decode(query).ok()?)?,
@@ -110,7 +110,7 @@ impl ClientWindow {
 
     /// Records the completion of an operation. Once all operations on the key have completed,
     /// checks them for linearizability. Returns `None` if no check was made or the search gave up.
-    pub(in crate::check) fn ended(&mut self, operation: OpenOperation, end: &HistoryEvent) -> Option<CheckResult> {
+    pub(in crate::safety) fn ended(&mut self, operation: OpenOperation, end: &HistoryEvent) -> Option<CheckResult> {
         self.clock += 1;
         let OpenOperation { key, call, invoked, is_tracked } = operation;
         let (returned, result) = match end {

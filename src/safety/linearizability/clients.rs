@@ -13,8 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::wing_gong::{self, KeyEffect, KeyOperation, SearchResult};
-use crate::check::history::{Call, CallResult, HistoryEvent, HistoryRecord};
-use crate::check::{Property, Violation};
+use crate::safety::history::{Call, CallResult, HistoryEvent, HistoryRecord};
+use crate::safety::{Property, Violation};
 use crate::util::text::sanitize;
 
 /// The maximum number of search steps for one key.

@@ -9,8 +9,8 @@
 use std::collections::BTreeMap;
 
 use super::cluster::{ClusterModel, LogModel};
-use crate::check::{CheckResult, Property, violation};
 use crate::raft::{Configuration, Entry, Index, LogPosition, NodeId, Status, Term};
+use crate::safety::{CheckResult, Property, violation};
 
 /// All configurations that any node ever wrote.
 #[derive(Clone, Debug)]

@@ -8,8 +8,8 @@
 //! in order; and after apply, by comparing state machine digests.
 
 use super::cluster::ClusterModel;
-use crate::check::{CheckResult, Property, violation};
 use crate::raft::{Digest, Index, LogPosition, NodeId};
+use crate::safety::{CheckResult, Property, violation};
 
 /// Checks a command that a node applies. `command` must be the one committed at `index`. The node
 /// applied its previous command at index `before`, and must not have skipped any in between.
