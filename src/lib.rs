@@ -73,7 +73,7 @@ pub mod server;
 pub mod sim;
 
 #[doc(hidden)]
-pub mod insight;
+pub mod diagnosis;
 
 #[cfg(feature = "console")]
 #[doc(hidden)]

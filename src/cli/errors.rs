@@ -10,7 +10,7 @@ pub(crate) struct UnreachableError(pub String);
 impl UnreachableError {
     /// Returns the error for a view in which no node has responded.
     pub(crate) fn timed_out(view: &crate::model::ClusterView) -> Self {
-        if let Some((_, cause)) = crate::insight::route_failure(view) {
+        if let Some((_, cause)) = crate::diagnosis::route_failure(view) {
             return Self(format!("the route to the cluster is down: {}", crate::util::text::safe(cause)));
         }
         Self("no node responded in time; check that the nodes are running and the control addresses are correct".into())

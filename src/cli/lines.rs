@@ -13,11 +13,11 @@ use std::borrow::Cow;
 
 use serde::Serialize;
 
-use crate::insight;
-use crate::insight::report::VERSION;
-use crate::insight::report::forecast::ForecastDocument;
-use crate::insight::report::status::StatusDocument;
-use crate::insight::report::table::{LastColumns, table, table_with};
+use crate::diagnosis;
+use crate::diagnosis::report::VERSION;
+use crate::diagnosis::report::forecast::ForecastDocument;
+use crate::diagnosis::report::status::StatusDocument;
+use crate::diagnosis::report::table::{LastColumns, table, table_with};
 use crate::machine::{CommandSet, ReplyValue};
 use crate::model::grammar::Grammar;
 use crate::model::kind::{Kind, Trait};
@@ -156,7 +156,7 @@ impl LineFormat {
         commands: &'static dyn CommandSet,
     ) -> String {
         let text = match answer {
-            Answer::Status(view) => insight::summary(view),
+            Answer::Status(view) => diagnosis::summary(view),
             answer => narrate::describe_answer_with(answer, commands),
         };
         match self {
@@ -193,8 +193,8 @@ impl LineFormat {
 
     /// Formats the response to `status` as text, with the message counts that the dashboard shows.
     pub(crate) fn status_with_messages(self, view: &ClusterView) -> String {
-        let table = table_with(view, &insight::diagnose(view, None), LastColumns::Messages);
-        format!("= status: {}{}", insight::summary(view), self.response_lines(&table))
+        let table = table_with(view, &diagnosis::diagnose(view, None), LastColumns::Messages);
+        format!("= status: {}{}", diagnosis::summary(view), self.response_lines(&table))
     }
 
     fn response_lines(self, lines: &[String]) -> String {

@@ -6,7 +6,7 @@ use super::bursts::{RETRY, Span, joined};
 use super::complaints::Topic;
 use super::event::{Id, SECOND};
 use super::members::Cluster;
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 
 #[derive(Default)]
 struct Address {

@@ -8,7 +8,7 @@ use aho_corasick::{AhoCorasick, AhoCorasickKind};
 
 use super::entry::{Entry, Level, first_word};
 use super::line::{after, word};
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 use crate::model::steps;
 
 #[derive(Debug)]

@@ -13,7 +13,7 @@ use super::line::{after, word};
 use super::quote::{self, Unquoted};
 use super::template::{after_last, push_template, stable_peer};
 use super::timestamp::Timestamp;
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 
 /// The limit for the groups of each level in one file, so that warnings cannot crowd out a panic.
 pub(super) const GROUPS_PER_LEVEL_MAX: usize = 3_000;

@@ -1,5 +1,5 @@
 //! The vocabulary of the tables of signals. Each engine declares what shows that a member is slow,
-//! saturated or failing, and `insight::signals` evaluates all rows alike.
+//! saturated or failing, and `diagnosis::signals` evaluates all rows alike.
 
 use std::fmt;
 use std::time::Duration;

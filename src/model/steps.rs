@@ -1,7 +1,7 @@
 //! The advice for faults that show both in a running cluster and in its logs. `{node}` stands for
 //! the member.
 
-/// Stands for the step that looks for a cause in the member's log. Only `insight` fills it in.
+/// Stands for the step that looks for a cause in the member's log. Only `diagnosis` fills it in.
 pub(crate) const LOGS: &str = "{logs}";
 /// Stands for the name of the engine's own program, where that depends on the environment.
 pub(crate) const CLIENT: &str = "{client}";

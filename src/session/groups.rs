@@ -7,8 +7,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::insight::group_list::GroupAssessor;
-pub use crate::insight::group_list::{ReachedLimit, SurveyResult, Unreplicated};
+use crate::diagnosis::group_list::GroupAssessor;
+pub use crate::diagnosis::group_list::{ReachedLimit, SurveyResult, Unreplicated};
 use crate::model::Pace;
 use crate::model::{ClusterView, Limits};
 use crate::transport::net::BoxFuture;

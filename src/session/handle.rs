@@ -12,7 +12,7 @@ use super::hub::backups::Backups;
 use super::hub::clients::Clients;
 use super::hub::rollback::Audit;
 use super::router::{Channels, Router};
-use crate::insight;
+use crate::diagnosis;
 use crate::machine::{CommandSet, default_commands};
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
@@ -342,7 +342,7 @@ pub(crate) fn has_started(view: &ClusterView) -> bool {
         return view.nodes.iter().all(|node| node.is_running() || node.is_stopped_by_fault());
     }
     let has_applied = |node: &NodeView| node.is_learner || (node.is_running() && node.applied != Some(Index::ZERO));
-    is_settled(view) && insight::verdict(view).is_healthy() && view.nodes.iter().all(has_applied)
+    is_settled(view) && diagnosis::verdict(view).is_healthy() && view.nodes.iter().all(has_applied)
 }
 
 /// Returns whether any node of the cluster has responded.

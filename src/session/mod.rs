@@ -18,7 +18,7 @@ mod tests;
 
 use std::path::PathBuf;
 
-use crate::insight::NoService;
+use crate::diagnosis::NoService;
 use crate::node::driver::HaltReason;
 use crate::storage::StorageError;
 pub use handle::{NoReply, Reply, Session};

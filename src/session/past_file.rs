@@ -11,7 +11,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
-use crate::insight::signals::SignalHistory;
+use crate::diagnosis::signals::SignalHistory;
 
 const BYTES_MAX: u64 = 2 << 20;
 /// The number of clusters that are remembered. The files that were written longest ago go first.

@@ -8,7 +8,7 @@ use super::panels::{header, health};
 use super::state::State;
 use super::theme::Theme;
 use super::widgets::context::DrawContext;
-use crate::insight::{self, Verdict};
+use crate::diagnosis::{self, Verdict};
 use crate::raft::NodeId;
 use crate::util::text::{clip, safe};
 use crate::util::time::RealTime;
@@ -39,7 +39,7 @@ impl Attention {
         let context = DrawContext::new(state, &theme);
         let lost = state.view.nodes.iter().filter(|node| context.is_lost(node));
         let mut troubles: BTreeSet<_> = lost.map(|node| Trouble::Lost(node.id)).collect();
-        if matches!(insight::verdict(&state.view), Verdict::Stalled { .. }) {
+        if matches!(diagnosis::verdict(&state.view), Verdict::Stalled { .. }) {
             troubles.insert(Trouble::Stall);
         }
 

@@ -2,7 +2,7 @@
 //!
 //! Redrawing, recording and exporting use this to skip work while the cluster is idle.
 
-use crate::insight::{self, Verdict};
+use crate::diagnosis::{self, Verdict};
 use crate::model::{ClusterView, NodeView};
 use crate::recording::{Record, SessionRecorder};
 use crate::util::time::ClusterDuration;
@@ -40,14 +40,14 @@ fn differs_only_in_writes(old: &ClusterView, new: &ClusterView) -> bool {
 /// enough for a healthy, idle cluster.
 pub(crate) fn is_worth_recording(old: &ClusterView, new: &ClusterView) -> bool {
     let is_same_second = old.now.as_secs() == new.now.as_secs();
-    new.stopped || !(is_same_second && is_unchanged(old, new) && insight::is_idle(old) && insight::is_idle(new))
+    new.stopped || !(is_same_second && is_unchanged(old, new) && diagnosis::is_idle(old) && diagnosis::is_idle(new))
 }
 
 /// Returns whether writes succeed, and faster than a person can follow.
 pub(crate) fn is_busy(view: &ClusterView) -> bool {
     !view.stopped
         && !view.pace.is_slow()
-        && matches!(insight::verdict(view), Verdict::Ok { per_second: Some(rate), .. } if rate > BUSY_PER_SECOND)
+        && matches!(diagnosis::verdict(view), Verdict::Ok { per_second: Some(rate), .. } if rate > BUSY_PER_SECOND)
 }
 
 /// Returns whether two views of a busy cluster differ only in the progress of writes.

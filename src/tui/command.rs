@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 
 use super::elements::Tone;
-use crate::insight;
+use crate::diagnosis;
 use crate::model::grammar::Grammar;
 use crate::model::{
     Answer, Capabilities, ClusterView, Hosting, MemberPlan, NodeView, Operation, Pace, RunState, Supported, narrate,
@@ -67,7 +67,7 @@ pub(crate) fn forecast(
         return Some(Err(reason.to_owned()));
     }
     let expected =
-        insight::forecast(view, &operation).map(|it| safe(&insight::brief_forecast(&it))).unwrap_or_default();
+        diagnosis::forecast(view, &operation).map(|it| safe(&diagnosis::brief_forecast(&it))).unwrap_or_default();
     if let Operation::Members(change) = &operation {
         let plan = MemberPlan::of(view, change).map_err(|refused| safe(&refused.message));
         return Some(plan.map(|plan| format!("{}; {expected}", plan.tolerance())));
@@ -108,7 +108,7 @@ pub(crate) fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
         Answer::Refused { .. } => Tone::Bad,
     };
     let text = match answer {
-        Answer::Status(view) => insight::summary(view),
+        Answer::Status(view) => diagnosis::summary(view),
         answer => narrate::describe_answer_with(answer, grammar.commands()),
     };
     (safe(&text), tone)

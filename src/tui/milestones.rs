@@ -1,7 +1,7 @@
 //! Selects and phrases milestones, the events that the dashboard shows by default. Each fault
 //! produces one line.
 
-use crate::insight::{logs, paper_rules};
+use crate::diagnosis::{logs, paper_rules};
 use crate::model::narrate::{self, Severity};
 use crate::model::{
     Answer, ClusterEvent, ClusterEventKind, ClusterView, Hosting, LogEntry, Operation, SimulationOperation, impact,

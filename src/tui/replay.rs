@@ -18,8 +18,8 @@ use super::seek::{Position, SPEEDS, Seek};
 use super::state::State;
 use super::unseen_elections::UnseenElections;
 use super::update::{update, warn};
-use crate::insight::trends::Trends;
-use crate::insight::{self, HistoryTracker, Reason};
+use crate::diagnosis::trends::Trends;
+use crate::diagnosis::{self, HistoryTracker, Reason};
 use crate::model::grammar::Grammar;
 use crate::model::{
     Capabilities, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, NodeView, Observation, Supported,
@@ -109,7 +109,7 @@ impl Replay {
         let count = recording.blocks.len();
         let block = replay(0..0).block;
         let view = replay(block.saturating_sub(NEARBY_BLOCKS)..count.min(block + NEARBY_BLOCKS + 1)).view();
-        let reason = insight::diagnose(&insight::as_running(&view), None).reason;
+        let reason = diagnosis::diagnose(&diagnosis::as_running(&view), None).reason;
         let is_healthy = matches!(reason, Reason::Healthy { problems, .. } if problems.is_empty());
         if view.history.recorded.is_some() || is_healthy { view } else { replay(0..count).view() }
     }
@@ -190,10 +190,10 @@ impl Replay {
         let views: Vec<_> = records.filter_map(|one| Some((one.at_ms, view_in(&one.record)?))).collect();
         let first = |test: fn(&ClusterView) -> bool| views.iter().find(|(_, view)| test(view)).map(|(at_ms, _)| *at_ms);
         let settled = first(|view| {
-            insight::verdict(view).is_healthy()
+            diagnosis::verdict(view).is_healthy()
                 && view.leader().is_some_and(|leader| view.supporter_count(leader) == view.nodes.len())
         });
-        if let Some(at_ms) = settled.or_else(|| first(insight::is_known)) {
+        if let Some(at_ms) = settled.or_else(|| first(diagnosis::is_known)) {
             self.seek_to_ms(at_ms);
         }
     }
@@ -474,7 +474,7 @@ fn is_change(old: &ClusterView, record: &Record) -> bool {
     // If time advances while the clock is stopped, the user is single-stepping. Each step counts as
     // a change.
     let is_step = new.stopped && new.now != old.now;
-    is_step || !is_unchanged(old, new) || insight::verdict(old).kind() != insight::verdict(new).kind()
+    is_step || !is_unchanged(old, new) || diagnosis::verdict(old).kind() != diagnosis::verdict(new).kind()
 }
 
 fn view_in(record: &Record) -> Option<ClusterView> {

@@ -19,17 +19,17 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ("harness", "raft safety"),
     ("server", "raft machine storage transport node model"),
     ("sim", "raft machine storage model transport safety node"),
-    ("insight", "raft model"),
+    ("diagnosis", "raft model"),
     ("recording", "raft safety model"),
-    ("logs", "model insight"),
-    ("session", "raft machine storage transport safety node model insight"),
+    ("logs", "model diagnosis"),
+    ("session", "raft machine storage transport safety node model diagnosis"),
     ("engine", "raft machine storage transport safety node model server sim session"),
     ("embed", "raft machine storage transport node model server session engine"),
-    ("drill", "raft machine transport safety model insight recording session"),
-    ("tui", "raft model insight recording session drill"),
+    ("drill", "raft machine transport safety model diagnosis recording session"),
+    ("tui", "raft model diagnosis recording session drill"),
     (
         "cli",
-        "raft machine storage transport safety node harness model server sim insight recording logs session engine drill tui",
+        "raft machine storage transport safety node harness model server sim diagnosis recording logs session engine drill tui",
     ),
 ];
 
@@ -71,7 +71,7 @@ const PURE: &[&str] = &[
     "server/control/leases.rs",
     "server/control/state_parts.rs",
     "server/control/port/requests.rs",
-    "insight/",
+    "diagnosis/",
     "drill/report/",
     "drill/runner/progress.rs",
     "drill/spec/",
@@ -273,7 +273,7 @@ fn pure_modules_use_no_clock_io_or_randomness() {
 
 #[test]
 fn console_modules_name_no_engine_or_wire_protocol() {
-    const NEUTRAL: &[&str] = &["session/", "insight/", "drill/", "tui/"];
+    const NEUTRAL: &[&str] = &["session/", "diagnosis/", "drill/", "tui/"];
     const WIRE: &[&str] = &["protocol", "NodeState", "Welcome", "Connection", "FromNode", "ToNode"];
     check_lines(
         |name| is_below(name, NEUTRAL),

@@ -7,8 +7,8 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::Output;
+use crate::diagnosis::report::VERSION;
 use crate::engine::backup::{BackupFormat, BackupUsage, SIGNATURE_BYTES, Usage};
-use crate::insight::report::VERSION;
 use crate::util::text::{columns, sanitize_str};
 use crate::util::units::{percent, size};
 

@@ -24,7 +24,7 @@ use super::{Endpoints, ShutdownSignal};
 use crate::cli::Exit;
 use crate::cli::errors::{NotAllowed, with_causes};
 use crate::cli::plain::{ReadLine, read_lines};
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::machine;
 use crate::machine::kv::{KEY_MAX, KvPage, LIST_DEFAULT, LIST_MAX};
 use crate::model::{Operation, ReadLevel, RefusalCode, Refused};

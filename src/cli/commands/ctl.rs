@@ -16,9 +16,9 @@ use super::{Endpoints, Output, OutputArguments, ShutdownSignal, arming_error, ti
 use crate::cli::errors::{NotAllowed, UnreachableError, UsageError};
 use crate::cli::lines::{InputLine, LineFormat};
 use crate::cli::{Exit, notes};
+use crate::diagnosis;
+use crate::diagnosis::report::forecast::ForecastDocument;
 use crate::engine::plan::{PlanRequest, PlannedOperation};
-use crate::insight;
-use crate::insight::report::forecast::ForecastDocument;
 use crate::machine::{self, CommandSet, PlainText};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
@@ -255,7 +255,7 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
     for (input_line, operation) in plan {
         let Some(impact) = impact::estimate(view, operation).filter(|impact| !impact.is_mild()) else { continue };
         let Impact { target, count, confirmation, .. } = impact;
-        let expected = insight::describe_expected_effect(view, operation);
+        let expected = diagnosis::describe_expected_effect(view, operation);
         // Unlike a fault, a membership change cannot be undone with `heal`. A plain `--yes` is
         // therefore not enough, and the user must name the cluster with `--confirm`.
         let (is_confirmed, add) = if matches!(operation, Operation::Members(_)) {
@@ -290,7 +290,7 @@ fn check(plan: &Plan, view: &ClusterView, arguments: &CtlArguments) -> anyhow::R
 }
 
 fn forecast_document(view: &ClusterView, operation: &Operation) -> Option<ForecastDocument> {
-    insight::forecast(view, operation).map(|forecast| ForecastDocument::of(view, &forecast))
+    diagnosis::forecast(view, operation).map(|forecast| ForecastDocument::of(view, &forecast))
 }
 
 /// Returns whether checking `operation` requires the state of all nodes. If not, it can be sent
@@ -319,13 +319,13 @@ fn print_forecasts(
         let refused = dry_run.advance(operation);
         // A fault that the console cannot inject can still happen, so its forecast is of interest.
         let can_happen = refused.as_ref().is_none_or(|refused| refused.code == RefusalCode::Unsupported);
-        let forecast = insight::forecast(view, operation).filter(|_| can_happen);
+        let forecast = diagnosis::forecast(view, operation).filter(|_| can_happen);
         if output == Output::Table {
             let verdict = match &refused {
                 Some(refused) => format!("cannot run `{command}`: {}", refused.message),
                 None => format!("would run `{command}`"),
             };
-            let effect = forecast.map(|forecast| format!("\n{}", insight::describe_forecast(view, &forecast)));
+            let effect = forecast.map(|forecast| format!("\n{}", diagnosis::describe_forecast(view, &forecast)));
             writeln!(out, "{}", LineFormat::text_for_locale().transliterate(&(verdict + &effect.unwrap_or_default())))?;
         } else {
             let line = serde_json::json!({

@@ -9,8 +9,8 @@ use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
-use crate::insight;
-use crate::insight::report::forecast::ForecastDocument;
+use crate::diagnosis;
+use crate::diagnosis::report::forecast::ForecastDocument;
 use crate::model::Limits;
 use crate::model::grammar::{self, GrammarError};
 use crate::model::{ClusterView, NO_LEADER, Operation};
@@ -63,7 +63,7 @@ pub(crate) async fn run(
         return Err(UnreachableError::timed_out(&view).into());
     }
     let operation = arguments.parse(&view)?;
-    let Some(forecast) = insight::forecast(&view, &operation) else {
+    let Some(forecast) = diagnosis::forecast(&view, &operation) else {
         if view.leader().is_none() {
             writeln!(err, "{NO_LEADER}")?;
             return Ok(Exit::Unreachable);
@@ -77,7 +77,7 @@ pub(crate) async fn run(
             writeln!(
                 out,
                 "{}",
-                LineFormat::text_for_locale().transliterate(&insight::describe_forecast(&view, &forecast))
+                LineFormat::text_for_locale().transliterate(&diagnosis::describe_forecast(&view, &forecast))
             )?;
         }
         Output::Json => writeln!(out, "{}", serde_json::to_string_pretty(&document())?)?,

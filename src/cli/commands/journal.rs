@@ -14,7 +14,7 @@ use crate::cli::Exit;
 use crate::cli::errors::UsageError;
 use crate::cli::lines::LineFormat;
 use crate::cli::stdio;
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::model::{ClusterEvent, ClusterEventKind, narrate};
 use crate::server::control::{audit, journal};
 use crate::util::input::{self, InputLimit};

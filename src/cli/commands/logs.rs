@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::{Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::UsageError;
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::logs::{Bound, Reader, Report, Window};
 use crate::recording::traces::Traces;
 use crate::util::text::safe;

@@ -9,7 +9,7 @@ use super::ctl::CtlArguments;
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::model::{ClusterView, ConnectionInfo, NodeView};
 use crate::session::Session;
 use crate::session::handle::is_reached;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::waiting::Waiting;
-use crate::insight::{self, Diagnosis, Finding, Kind, Severity, Verdict};
+use crate::diagnosis::{self, Diagnosis, Finding, Kind, Severity, Verdict};
 use crate::model::confirmation::Confirmation;
 use crate::model::kind::Trait;
 use crate::model::timing::{CHECK_WATCH, FIRST_LOOK, FIRST_LOOK_EXTRA, SECOND_LOOK, WHY_WATCH};
@@ -41,7 +41,7 @@ impl Observation {
 
     #[must_use]
     pub fn diagnose(&self) -> Diagnosis {
-        insight::diagnose(&self.view, self.groups.as_ref())
+        diagnosis::diagnose(&self.view, self.groups.as_ref())
     }
 }
 
@@ -154,12 +154,12 @@ impl Observer {
     /// A polled member that is down is tried rarely, and once more when another one fails. In a rolling
     /// restart it is back by then, so this waits for that attempt before it believes in a stall.
     async fn recheck_absent(self, session: &Session, view: Arc<ClusterView>) -> Arc<ClusterView> {
-        if !view.is_polled() || !matches!(insight::verdict(&view), Verdict::Stalled { .. }) {
+        if !view.is_polled() || !matches!(diagnosis::verdict(&view), Verdict::Stalled { .. }) {
             return view;
         }
         sleep(VIEW_INTERVAL).await;
         let later = session.latest();
-        if insight::count_up(&later) > insight::count_up(&view) {
+        if diagnosis::count_up(&later) > diagnosis::count_up(&view) {
             return self.complete(session, later).await;
         }
         view
@@ -203,7 +203,7 @@ impl Observer {
             if leader_found_after.is_none() && view.leader().is_some() {
                 leader_found_after = Some(began.elapsed());
             }
-            let wait = insight::wait_to_diagnose(&view, leader_found_after.unwrap_or_default())
+            let wait = diagnosis::wait_to_diagnose(&view, leader_found_after.unwrap_or_default())
                 .filter(|wait| began.elapsed() < wait.limit);
             if wait.is_none() {
                 // Later doubts are left to the next command, so that this one ends.

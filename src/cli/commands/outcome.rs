@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::insight::report::{Number, VERSION};
+use crate::diagnosis::report::{Number, VERSION};
 use crate::machine::ReplyValue;
 use crate::safety::history::text;
 pub(crate) use crate::session::outcome::{OperationOutcome, operation};

@@ -18,13 +18,13 @@ use crate::cli::connect::route;
 use crate::cli::connect::{ClusterTarget, TokenChoice};
 use crate::cli::errors::{NotAllowed, with_causes};
 use crate::cli::shutdown::shutdown_on_signal;
+use crate::diagnosis::Finding;
+use crate::diagnosis::report::finding::FindingDocument;
 use crate::engine::EngineDescriptor;
 use crate::engine::dial::KubeCluster;
 use crate::engine::plan::{
     Concern, Concerns, Effect, Plan, PlanError, PlanRequest, PlannedOperation, Planner, StepOutcome,
 };
-use crate::insight::Finding;
-use crate::insight::report::finding::FindingDocument;
 use crate::model::{Access, Limits};
 use crate::util::text::sanitize_str;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use crate::diagnosis::{Diagnosis, Finding, Severity, Subject};
 use crate::engine::LogListener;
-use crate::insight::{Diagnosis, Finding, Severity, Subject};
 use crate::logs::main_complaints;
 use crate::model::kind::Trait;
 use crate::model::{ClusterView, NodeView};

@@ -15,7 +15,7 @@ use super::watch::{self, WatchArguments};
 use super::{SessionOptions, ShutdownSignal, connect, wait_for_shutdown};
 use crate::cli::errors::{UnreachableError, with_causes};
 use crate::cli::{Exit, stdio};
-use crate::insight;
+use crate::diagnosis;
 use crate::model::Pace;
 use crate::model::{Access, values};
 use crate::recording::directory::DirectoryWriter;
@@ -114,7 +114,7 @@ pub(in crate::cli) async fn record(
             Ok(()) = session.view.changed() => {
                 // Keep one view per second, each change of health, and the views around each event.
                 let view = session.latest();
-                let state = Some((view.real_now.periods(VIEW_INTERVAL), insight::stable_summary(&view)));
+                let state = Some((view.real_now.periods(VIEW_INTERVAL), diagnosis::stable_summary(&view)));
                 if state == last && is_busy(&view) && !view.is_polled() {
                     recorder.record_steady(now_ms(), &view, Pace::REAL.to_cluster(VIEW_INTERVAL));
                 } else if state == last {

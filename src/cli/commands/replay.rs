@@ -17,7 +17,7 @@ use crate::cli::frontend::AppearanceArguments;
 use crate::cli::lines::LineFormat;
 use crate::cli::moment::Moment;
 use crate::cli::recordings::{self, GAP_MS, Opened};
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::model::grammar::Grammar;
 use crate::recording::Recording;
 use crate::recording::file::Loading;

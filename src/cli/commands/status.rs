@@ -11,10 +11,10 @@ use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
 use crate::cli::thresholds::LimitArguments;
-use crate::insight::report::coverage;
-use crate::insight::report::status::StatusDocument;
-use crate::insight::report::table::{LastColumns, member_rows, table_with, wrap};
-use crate::insight::{self, Diagnosis};
+use crate::diagnosis::report::coverage;
+use crate::diagnosis::report::status::StatusDocument;
+use crate::diagnosis::report::table::{LastColumns, member_rows, table_with, wrap};
+use crate::diagnosis::{self, Diagnosis};
 use crate::model::ClusterView;
 use crate::session::Session;
 use crate::session::handle::is_reached;
@@ -106,7 +106,7 @@ async fn with_preview(
 
 /// Prints a cluster view in the given output format.
 pub(crate) fn write_status(view: &ClusterView, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {
-    write(view, &insight::diagnose(view, None), output, out)
+    write(view, &diagnosis::diagnose(view, None), output, out)
 }
 
 fn write(view: &ClusterView, diagnosis: &Diagnosis, output: Output, out: &mut dyn Write) -> anyhow::Result<()> {

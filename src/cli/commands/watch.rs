@@ -18,8 +18,8 @@ use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
 use crate::cli::repeats::EventCollapser;
 use crate::cli::thresholds::LimitArguments;
-use crate::insight::report::status::StatusDocument;
-use crate::insight::{self, summary};
+use crate::diagnosis::report::status::StatusDocument;
+use crate::diagnosis::{self, summary};
 use crate::model::{ClusterEvent, ClusterView};
 use crate::session::Session;
 use crate::session::handle::is_reached;
@@ -152,7 +152,7 @@ impl EventPrinter {
 /// Summarizes the cluster's state. A new status line is printed whenever this summary changes, so
 /// it excludes counters that rise constantly.
 fn standing(form: LineFormat, view: &ClusterView) -> Vec<String> {
-    let mut standing = vec![insight::stable_summary(view)];
+    let mut standing = vec![diagnosis::stable_summary(view)];
     // Only JSON status lines list run states, faults and alarms. In text output, a change in them
     // must not trigger a new line.
     if form == LineFormat::Json {

@@ -10,9 +10,9 @@ use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
 use crate::cli::thresholds::LimitArguments;
+use crate::diagnosis::report::why::WhyDocument;
+use crate::diagnosis::{self, NoService, Severity};
 use crate::engine::LogListener;
-use crate::insight::report::why::WhyDocument;
-use crate::insight::{self, NoService, Severity};
 use crate::model::grammar::{self, GrammarError};
 use crate::model::narrate::safe;
 use crate::model::timing::WHY_WATCH;
@@ -89,7 +89,7 @@ pub async fn run(
         }
         (Err(error), _) => return Err(error.into()),
     };
-    let diagnosis = insight::diagnose(&view, groups.as_ref()).about(&view, topic);
+    let diagnosis = diagnosis::diagnose(&view, groups.as_ref()).about(&view, topic);
     let mut document = WhyDocument::new(&view, groups.as_ref(), topic, &diagnosis);
     document.evidence.extend(quotes::listen(log, &view, &diagnosis, err).await);
     let exists = diagnosis.reason.refusal().is_none();

@@ -17,10 +17,10 @@ use crate::cli::lines::LineFormat;
 use crate::cli::moment::parse_position;
 use crate::cli::plain::{PlainMode, run_plain};
 use crate::cli::{Exit, recordings};
+use crate::diagnosis::{self, report::status::StatusDocument};
 use crate::drill::DrillSettings;
 use crate::drill::report::{self, SuiteReport};
 use crate::engine::native;
-use crate::insight::{self, report::status::StatusDocument};
 use crate::model::grammar::{self, Grammar};
 use crate::model::narrate::describe_leaderless;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting, Observation, Pace, Topic};
@@ -166,7 +166,7 @@ fn status(view: &ClusterView) -> Value {
 fn check_pages(console: &Console) {
     let view = console.view();
     let status = status(&view);
-    let verdict = insight::verdict(&view);
+    let verdict = diagnosis::verdict(&view);
     let members = console.page("M");
     if !members.contains(&format!(" of {NODES} connected")) {
         assert_has(&members, &format!("{} of {NODES} up", status["up"]));
@@ -181,9 +181,9 @@ fn check_pages(console: &Console) {
     }
     if let Some(for_us) = status["verdict_us"].as_u64() {
         let stopped = format!("stopped {}", duration(for_us));
-        assert_has(&insight::diagnose(&view, None).about(&view, Topic::Outage).message(), &stopped);
+        assert_has(&diagnosis::diagnose(&view, None).about(&view, Topic::Outage).message(), &stopped);
         assert_has(&console.page("gt"), &format!("waited {}", duration(for_us)));
-        if !insight::is_electing(&view) {
+        if !diagnosis::is_electing(&view) {
             assert_has(&console.page("").to_lowercase(), &format!("writes {} {}", verdict.name(), age(for_us)));
             assert_has(&console.page("w"), &format!("{} for {}", verdict.name(), age(for_us)));
         }
@@ -191,7 +191,7 @@ fn check_pages(console: &Console) {
     let links = console.page("gk");
     let ids = || (1..=NODES).map(NodeId);
     for (from, to) in ids().flat_map(|from| ids().map(move |to| (from, to))).filter(|(from, to)| from != to) {
-        let why = insight::diagnose(&view, None).about(&view, Topic::Link { from, to }).message();
+        let why = diagnosis::diagnose(&view, None).about(&view, Topic::Link { from, to }).message();
         let shown = [links.contains(&format!("{from}→{to}  cut")), why.contains("is cut")];
         assert_eq!(shown, [view.is_cut(from, to); 2], "{from} to {to}: {why}\n{links}");
     }
@@ -230,7 +230,7 @@ fn check_exports(recording: &Recording) -> Vec<ClusterDuration> {
                 let began = time.saturating_sub(outage.duration);
                 outages.push((began, time));
                 replay.seek(parse_position(&at).unwrap());
-                let why = insight::diagnose(&replay.view(), None).about(&replay.view(), Topic::Outage).message();
+                let why = diagnosis::diagnose(&replay.view(), None).about(&replay.view(), Topic::Outage).message();
                 let cause = why.strip_prefix(&format!("writes stopped {outage}: ")).expect(&why);
                 assert!(cause.contains(" down") || cause.contains(" cut"), "{cause}");
                 assert_has(&report.replace('\\', ""), &format!("| {} | {outage} | {cause} |", clock(began)));
@@ -541,7 +541,7 @@ fn exported_script_waits_for_a_leader_that_had_not_committed_yet() {
     let mut elected = views::healthy(3);
     elected.nodes[2].term = Some(crate::raft::Term(8));
     elected.nodes[2].vitals.backlog = crate::model::Backlog::Waiting(ClusterDuration::from_secs(1));
-    assert!(!insight::verdict(&elected).is_healthy());
+    assert!(!diagnosis::verdict(&elected).is_healthy());
     let sent = |line: &str| Record::Sent { line: line.into() };
     let view = |view| Record::View(Box::new(view));
     let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);

@@ -20,7 +20,7 @@ use crate::cli::lines::LineFormat;
 use crate::cli::plain::{PlainMode, run_plain};
 use crate::cli::thresholds::Thresholds;
 use crate::cli::{Arguments, Command, Exit};
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::machine::default_commands;
 use crate::machine::kv::KvReply;
 use crate::model::{Answer, ClusterEvent, ClusterEventKind, ClusterView, Observation, RefusalCode, Request, RunState};

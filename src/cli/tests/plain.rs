@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::cli::Exit;
 use crate::cli::lines::LineFormat;
 use crate::cli::plain::{PlainMode, run_plain};
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::machine::default_commands;
 use crate::model::{
     Answer, ClientsView, ClusterEvent, ClusterEventKind, ClusterView, Condition, Observation, Operation, Pace, Request,

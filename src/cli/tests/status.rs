@@ -9,9 +9,9 @@ use crate::cli::commands::check::{CheckArguments, CheckResult, evaluate};
 use crate::cli::commands::status::StatusArguments;
 use crate::cli::commands::watch::{self, WatchArguments};
 use crate::cli::commands::{Output, OutputArguments, ShutdownSignal, status};
-use crate::insight::report::VERSION;
-use crate::insight::report::status::StatusDocument;
-use crate::insight::report::table::{COLUMNS, table};
+use crate::diagnosis::report::VERSION;
+use crate::diagnosis::report::status::StatusDocument;
+use crate::diagnosis::report::table::{COLUMNS, table};
 use crate::model::{
     ActiveFault, Alarm, ClusterView, ConnectionInfo, Dropped, Hosting, NodeView, Operation, PeerTraffic, RunState,
     SessionMode, Target, Traffic,

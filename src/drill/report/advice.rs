@@ -5,10 +5,10 @@
 use std::time::Duration;
 
 use super::{Advice, AlertReport, DrillReport, ForecastResult, Outage, StepReport};
+use crate::diagnosis::{self, Kind};
 use crate::drill::PACE;
 use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
-use crate::insight::{self, Kind};
 use crate::model::{ClusterView, TICK, impact};
 use crate::util::time::{Span as _, whole_micros};
 use crate::util::units::{counted, duration, or_dash, size};
@@ -127,7 +127,7 @@ fn link_advice(before: &ClusterView, timeout: Duration) -> Vec<Advice> {
 
 fn maintenance_advice(before: &ClusterView) -> Vec<Advice> {
     let mut found = Vec::new();
-    for finding in insight::diagnose(before, None).findings {
+    for finding in diagnosis::diagnose(before, None).findings {
         match finding.kind {
             Kind::Clock => found.push(advice("wrong-clock", finding.text, finding.next_step.text)),
             Kind::Certificate => {
@@ -156,9 +156,9 @@ fn voter_advice(before: &ClusterView) -> Vec<Advice> {
         let action = format!("add or remove a voter: {} voters tolerate the same number of failures", voters - 1);
         all.push(advice("even-voters", evidence, action));
     }
-    if voters > 2 && insight::spare_voters(before) == 0 {
+    if voters > 2 && diagnosis::spare_voters(before) == 0 {
         let evidence =
-            format!("before the first fault {} of {voters} nodes were up", or_dash(insight::count_up(before)));
+            format!("before the first fault {} of {voters} nodes were up", or_dash(diagnosis::count_up(before)));
         all.push(advice("no-spare-node", evidence, "bring the missing nodes back: one more failure stops writes"));
     }
     all

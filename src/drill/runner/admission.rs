@@ -9,12 +9,12 @@ use super::failures::cluster_fault;
 use super::lock::{DrillLock, already_running_message};
 use super::prompt::NO_TERMINAL;
 use super::{DrillSettings, Runner};
+use crate::diagnosis;
 use crate::drill::PACE;
 use crate::drill::hooks::{self, HookKind, Hooks};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::spec::fault::StepFault;
 use crate::drill::spec::{Drill, names};
-use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{
     Access, Capabilities, ClusterView, Hosting, LinkRule, MemberOperation, Operation, RunState, Supported, impact,
@@ -346,7 +346,7 @@ impl Runner<'_> {
                 refused(format!("`{text}` needs the drill's own clients"))
             };
         };
-        if self.settings.hooks.covers(operation) && insight::spare_voters(view) == 0 {
+        if self.settings.hooks.covers(operation) && diagnosis::spare_voters(view) == 0 {
             return refused(format!("`{text}` needs a spare voter, but the cluster has none"));
         }
         if let Operation::Members(change) = operation
@@ -364,7 +364,7 @@ impl Runner<'_> {
             let operation = &impact::undoable(operation.clone(), Duration::ZERO);
             return refused(format!(
                 "`{text}` affects {object}; {count}. {}. Add --yes to proceed",
-                insight::describe_expected_effect(view, operation)
+                diagnosis::describe_expected_effect(view, operation)
             ));
         }
         Ok(())

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use super::sight::{all_silent_for, silent_for};
 use super::timeline::Noticed;
+use crate::diagnosis::{self, Presence};
 use crate::drill::spec::election_timeout;
 use crate::drill::verify::evaluate::majority_leader;
 use crate::drill::verify::proof::{FaultClaim, Process};
-use crate::insight::{self, Presence};
 use crate::model::{AlarmKind, ClusterView, ConnectFailure, Hosting, Links, NodeView, Operation, RunState, impact};
 use crate::raft::NodeId;
 
@@ -42,7 +42,7 @@ pub(super) fn member_fault(view: &ClusterView, node: &NodeView) -> Option<String
         return Some(absence);
     }
     let leader = majority_leader(view).map(|leader| leader.id);
-    if leader.is_none() || node.leader != leader || insight::presence(view, node) != Presence::Up {
+    if leader.is_none() || node.leader != leader || diagnosis::presence(view, node) != Presence::Up {
         return Some(format!("{} is not in contact with a leader", node.id));
     }
     node.is_quarantined().then(|| format!("{} is in quarantine", node.id))
@@ -59,8 +59,8 @@ pub(super) fn cluster_fault(view: &ClusterView) -> Option<String> {
         return Some(alarm.text.clone());
     }
     let voters = view.members.voters().len();
-    (insight::spare_voters(view) < voters.saturating_sub(1) / 2)
-        .then(|| format!("a voter cannot store entries ({})", insight::summary(view)))
+    (diagnosis::spare_voters(view) < voters.saturating_sub(1) / 2)
+        .then(|| format!("a voter cannot store entries ({})", diagnosis::summary(view)))
 }
 
 /// Returns whether the node's process is known to have ended. Silence does not show that.
@@ -250,13 +250,14 @@ impl FailureMonitor {
             if expected.loses_majority {
                 return None;
             }
-            let text = format!("there is no leader, although the fault leaves a majority ({})", insight::summary(view));
+            let text =
+                format!("there is no leader, although the fault leaves a majority ({})", diagnosis::summary(view));
             let grace = (election_timeout(view)? * ELECTION_TIMEOUTS).max(2 * SILENCE_GRACE);
             return Some(Symptom { node: None, text, grace });
         };
         for node in self.watched.keys().filter_map(|id| view.node(*id)) {
             let is_spared = !expected.targets.contains(&leader.id) && !expected.targets.contains(&node.id);
-            let is_silent = matches!(insight::presence(view, node), Presence::Silent { .. });
+            let is_silent = matches!(diagnosis::presence(view, node), Presence::Silent { .. });
             if is_spared && is_silent && view.are_connected(leader.id, node.id) {
                 let text = format!("{} stopped responding to the leader, which is not part of the drill", node.id);
                 return Some(Symptom { node: Some(node.id), text, grace: SILENCE_GRACE });

@@ -50,7 +50,7 @@ use crate::session::{NoReply, Reply, Session};
 use crate::util::text::sanitize_str;
 use crate::util::time::{UnixTime, whole_micros};
 use crate::util::units::{counted, grouped};
-use crate::{insight, machine};
+use crate::{diagnosis, machine};
 use abort::AbortMonitor;
 use admission::refused;
 use alert::AlertWatch;
@@ -325,7 +325,7 @@ impl<'a> Runner<'a> {
             Err(_) => {
                 let reason = format!(
                     "the cluster was not steady before the drill: {}",
-                    insight::summary(&self.session.latest())
+                    diagnosis::summary(&self.session.latest())
                 );
                 return Err(Finding::new(DrillVerdict::Inconclusive, reason));
             }
@@ -346,7 +346,7 @@ impl<'a> Runner<'a> {
         } else {
             details.join(", ")
         };
-        format!("{list}; {}", insight::summary(&self.session.latest()))
+        format!("{list}; {}", diagnosis::summary(&self.session.latest()))
     }
 
     /// Waits up to `within` for all steady-state conditions to hold at the same time.

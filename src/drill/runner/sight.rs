@@ -9,10 +9,10 @@ use tokio::time::{Instant, sleep};
 
 use super::elapsed;
 use super::timeline::Noticed;
+use crate::diagnosis::{self, Presence};
 use crate::drill::report::measured::BlindSpot;
 use crate::drill::spec::election_timeout;
 use crate::drill::verify::evaluate::majority_leader;
-use crate::insight::{self, Presence};
 use crate::model::{ClusterView, Hosting, NodeView, STALE_AGE};
 use crate::util::sync::lock;
 use crate::util::units::duration;
@@ -132,7 +132,7 @@ impl Sight {
         }
         let leader = view.node(view.known_leader()?.0)?;
         let limit = election_timeout(view)?.saturating_mul(FOLLOWED_TIMEOUTS).saturating_add(BlindSpot::LONG);
-        if silent_for(leader) < limit || insight::presence(view, leader) != Presence::Up {
+        if silent_for(leader) < limit || diagnosis::presence(view, leader) != Presence::Up {
             return None;
         }
         let reason = format!("the console lost contact with {}, which still leads the others", leader.id);

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::diagnosis;
 use crate::drill::PACE;
 use crate::drill::report::{Baseline, MetricRange, Outage};
 use crate::drill::spec::condition::{Metric, MetricRef};
 use crate::drill::verify::evaluate::{Sample, Value, highest_term};
 use crate::drill::verify::ledger::Ledger;
 use crate::drill::verify::proof;
-use crate::insight;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, ConnectFailure, OutagePhases};
 use crate::raft::{EventKind, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime, Span as _};
@@ -72,13 +72,13 @@ impl StepStats {
 
     /// Saves the cluster summary if the current write stall is the longest so far.
     pub(super) fn observe_stall(&mut self, view: &ClusterView) {
-        let verdict = insight::verdict(view);
+        let verdict = diagnosis::verdict(view);
         // A drill runs in real time, so the times of all verdicts can be compared.
         let waited = verdict.displayed_us().map(ClusterDuration::from_micros).unwrap_or_default();
         // The later stages of an election end the stall, and say nothing about its cause.
-        let is_worse = self.worst.as_ref().is_none_or(|(worst, _)| waited >= *worst && !insight::is_electing(view));
+        let is_worse = self.worst.as_ref().is_none_or(|(worst, _)| waited >= *worst && !diagnosis::is_electing(view));
         if !verdict.is_healthy() && is_worse {
-            self.worst = Some((waited, insight::summary(view)));
+            self.worst = Some((waited, diagnosis::summary(view)));
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::Runner;
 use super::step::StepRun;
+use crate::diagnosis;
 use crate::drill::report::measured::{BlindSpot, Measured, per_second};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::report::{ForecastResult, RequestRate, StepForecast, StepReport, real_duration};
@@ -13,7 +14,6 @@ use crate::drill::spec::Step;
 use crate::drill::verify::evaluate::highest_term;
 use crate::drill::verify::proof::FaultProof;
 use crate::drill::verify::watch::{ConditionStatus, ConditionWatch};
-use crate::insight;
 use crate::model::{ClusterView, ForecastEvaluation, OutagePhases, PastForecast, grammar};
 
 /// An outage that was estimated by polling may exceed the clients' wait by this much.
@@ -143,13 +143,13 @@ pub(super) fn forecasts(view: &ClusterView, since: u64) -> Vec<StepForecast> {
     let new = view.forecast_log.forecasts.iter().filter(|past| past.number > since);
     let convert = |past: &PastForecast| StepForecast {
         fault: grammar::print(&past.forecast.operation),
-        expected: insight::describe_forecast(view, &past.forecast),
+        expected: diagnosis::describe_forecast(view, &past.forecast),
         result: match &past.result {
             Some(ForecastEvaluation::Correct { .. }) => ForecastResult::Right,
             Some(ForecastEvaluation::Wrong { .. }) => ForecastResult::Wrong,
             Some(ForecastEvaluation::Inconclusive(_)) | None => ForecastResult::Undecided,
         },
-        actual: insight::describe_forecast_result(past),
+        actual: diagnosis::describe_forecast_result(past),
     };
     new.map(convert).collect()
 }

@@ -8,11 +8,11 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::aliases::Aliases;
+use crate::diagnosis::logs::Cell;
 use crate::drill::spec::condition::{ConditionError, DrillCondition, Subject, TimeQualifier};
 use crate::drill::spec::file::{DrillFileError, ParseResult, error_at};
 use crate::drill::spec::names;
 use crate::drill::verify::evaluate::{EntryTest, Fact};
-use crate::insight::logs::Cell;
 use crate::model::grammar::Grammar;
 use crate::model::{Operation, values};
 use crate::raft::NodeId;

@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use super::aliases::Aliases;
 use super::file::{AnswerSource, AudienceQuestion, Scene, SceneStep};
+use crate::diagnosis;
 use crate::drill::spec::condition::DrillCondition;
 use crate::drill::spec::names;
 use crate::drill::verify::evaluate::{Fact, Sample, StepContext, highest_term, majority_leader};
 use crate::drill::verify::watch::ConditionWatch;
-use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::{Answer, ClusterView, Operation, OperationId, RunState, Target, impact, narrate};
 use crate::raft::Index;
@@ -183,7 +183,7 @@ impl Show {
     /// Returns the first phrase of the step's captions that is not true, with the failing
     /// condition.
     pub(crate) fn false_fact(&self, view: &ClusterView) -> Option<String> {
-        let view = &*insight::as_running(view);
+        let view = &*diagnosis::as_running(view);
         let sample = scene_sample(view, &self.context);
         let is_false = |condition: &&String| {
             let fact = self.aliases.fill(condition).ok().and_then(|text| text.parse::<Fact>().ok());

@@ -9,10 +9,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::ledger::ClientMetrics;
+use crate::diagnosis::logs::{Cell, cell};
+use crate::diagnosis::{self, NodeProblem, Presence};
 use crate::drill::spec::condition::{DrillCondition, Metric, MetricUnit, Operand, Subject};
 use crate::drill::spec::probe::ProbeName;
-use crate::insight::logs::{Cell, cell};
-use crate::insight::{self, NodeProblem, Presence};
 use crate::model::Target;
 use crate::model::{ClusterView, NodeView, RunState, Topic};
 use crate::raft::event::ProgressMode;
@@ -107,12 +107,12 @@ fn is_in_sync(view: &ClusterView, leader: &NodeView, node: &NodeView) -> bool {
     };
     follower.and_then(|follower| follower.mode).is_none_or(|mode| mode == ProgressMode::Replicate)
         && lag.is_some_and(|lag| lag <= MAX_IN_SYNC_LAG)
-        && insight::presence(view, node) == Presence::Up
+        && diagnosis::presence(view, node) == Presence::Up
 }
 
 /// Returns the keyword for the reason that `node` is blocked.
 fn block_reason(view: &ClusterView, node: NodeId) -> &'static str {
-    let diagnosis = insight::diagnose(view, None).about(view, Topic::Node(Target::Node(node)));
+    let diagnosis = diagnosis::diagnose(view, None).about(view, Topic::Node(Target::Node(node)));
     let mut missing = diagnosis.reason.problems().iter();
     match missing.find(|(held, _)| *held == node).map(|(_, hold)| hold) {
         None => "nothing",
@@ -222,7 +222,7 @@ impl Sample<'_> {
         // If no node is reachable, all metrics are unknown. The exception is when every node is
         // known to have crashed: then `up` is 0.
         let has_crashed = |node: &NodeView| matches!(node.run_state, RunState::Crashed { .. });
-        let up = insight::count_up(view)
+        let up = diagnosis::count_up(view)
             .or_else(|| (!view.nodes.is_empty() && view.nodes.iter().all(has_crashed)).then_some(0))?;
         let node = || view.node(self.node(subject?)?);
         let number = match metric {
@@ -236,7 +236,7 @@ impl Sample<'_> {
             Metric::InSync => in_sync(view) as u64,
             Metric::Lag => view.lag(node()?)?,
             Metric::Role => return node()?.role_name().map(Value::Word),
-            Metric::Presence => return Some(Value::Word(insight::presence(view, node()?).name())),
+            Metric::Presence => return Some(Value::Word(diagnosis::presence(view, node()?).name())),
             Metric::Why => return Some(Value::Word(block_reason(view, node()?.id))),
             Metric::Writes => clients?.writes?,
             Metric::WritesOk => clients?.writes_ok?,

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 
+use crate::diagnosis::{self, Presence};
 use crate::drill::PACE;
 use crate::drill::report::measured::per_second;
 use crate::drill::spec::fault::StepFault;
-use crate::insight::{self, Presence};
 use crate::model::HaltCause;
 use crate::model::{
     ClockRate, ClusterView, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState, Target,
@@ -212,7 +212,7 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
         let polling = node.vitals.polling.as_ref();
         let timeout = node.vitals.election_timeout.unwrap_or(ClusterDuration::MAX);
         let misses_leader = node.vitals.since_leader.is_some_and(|since| since / 2 > timeout)
-            || matches!(insight::presence(view, node), Presence::Silent { .. });
+            || matches!(diagnosis::presence(view, node), Presence::Silent { .. });
         let messages = traffic.iter().flat_map(|traffic| &traffic.peers).map(|peer| (peer.id, peer.received));
         let bytes =
             node.vitals.traffic.iter().filter(|_| polling.is_some()).map(|link| (link.peer, link.received_bytes));

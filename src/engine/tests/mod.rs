@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::dial::Dialer;
 use super::polled::http::{Interceptor, PendingCall, Reply};
 use super::{EngineOptions, attach};
-use crate::insight;
+use crate::diagnosis;
 use crate::support::wait::until_async;
 
 const MEMBERS: [(&str, &str); 3] =
@@ -36,7 +36,7 @@ async fn example_engine_discovers_healthy_cluster_from_one_address() {
     let (session, _guard) = attach(toy::ENGINE.attach_spec(options)).await.expect("the mock should respond");
     until_async("three healthy members", || {
         let view = session.view.borrow();
-        insight::verdict(&view).is_healthy() && insight::count_up(&view) == Some(3)
+        diagnosis::verdict(&view).is_healthy() && diagnosis::count_up(&view) == Some(3)
     })
     .await;
 }

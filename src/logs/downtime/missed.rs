@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::own::Life;
 use super::{Downtime, Reason, Timelines, first_from};
-use crate::insight;
+use crate::diagnosis;
 use crate::logs::bursts::{RETRY, Span, joined, uncovered};
 use crate::logs::event::{Id, Kind, SECOND};
 use crate::logs::groups::Group;
@@ -30,7 +30,7 @@ pub(super) struct Misses {
 
 pub(super) fn collect(cluster: &Cluster, groups: &[&Group], ids: &BTreeMap<&str, Id>) -> BTreeMap<Id, Misses> {
     let mut failures = Failures::new();
-    for group in groups.iter().filter(|group| group.kind() == Some(insight::Kind::Unreachable)) {
+    for group in groups.iter().filter(|group| group.kind() == Some(diagnosis::Kind::Unreachable)) {
         if let Some(witness) = group.place.member
             && let Some(&peer) = group.peer.as_deref().and_then(|peer| ids.get(peer))
             && peer != witness

@@ -15,7 +15,7 @@ use super::complaints::Topic;
 use super::event::{Id, Kind, Library, SECOND};
 use super::groups::Group;
 use super::members::Cluster;
-use crate::insight;
+use crate::diagnosis;
 
 /// How long after a start a member may still be looking for the others.
 pub(super) const SETTLING: i64 = 30 * SECOND;
@@ -156,7 +156,7 @@ impl Timelines {
     /// Whether a complaint is about a member that could not be reached, and no line shows it afterwards.
     pub(super) fn misses_a_peer(&self, cluster: &Cluster, group: &Group) -> bool {
         let peer = cluster.members().into_iter().find(|it| group.peer.as_deref() == Some(cluster.name(*it)));
-        let (Some(peer), Some(at), Some(insight::Kind::Unreachable)) = (peer, group.latest.at(), group.kind()) else {
+        let (Some(peer), Some(at), Some(diagnosis::Kind::Unreachable)) = (peer, group.latest.at(), group.kind()) else {
             return false;
         };
         // A request that was in flight may fail a little after the return.

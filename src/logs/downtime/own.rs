@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Downtime, Reason};
-use crate::insight;
+use crate::diagnosis;
 use crate::logs::bursts::{Span, joined, uncovered};
 use crate::logs::complaints::Topic;
 use crate::logs::entry::Level;
@@ -107,7 +107,7 @@ fn mark_of_group(group: &Group, has_raft: bool) -> Option<Mark> {
         _ if has_raft => Mark::Line,
         Topic::Unsealed => Mark::Start,
         Topic::Led => Mark::Joined,
-        _ if group.kind() == Some(insight::Kind::NoLeader) => Mark::Seeks,
+        _ if group.kind() == Some(diagnosis::Kind::NoLeader) => Mark::Seeks,
         _ => Mark::Line,
     })
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::peers::is_about_a_peer;
 use super::{Finding, Sources, Standing, Weight};
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 use crate::logs::bursts::{QUIET, RETRY, Span, joined};
 use crate::logs::complaints::Topic;
 use crate::logs::downtime::{Downtime, Reason, SETTLING};

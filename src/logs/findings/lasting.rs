@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, Sources, Standing, Weight};
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 use crate::logs::bursts::{Burst, QUIET, REPEATING, RETRY, Span, last_series};
 use crate::logs::complaints::Topic;
 use crate::logs::entry::Level;

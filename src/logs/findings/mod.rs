@@ -29,7 +29,7 @@ use super::faults::Meaning;
 use super::groups::Group;
 use super::members::{Cluster, UNKNOWN_WRITER, name_or_null};
 use super::report::Time;
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 use crate::model::steps;
 use crate::util::text::list_with_and;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Finding, Sources, Standing, Weight, list};
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 use crate::logs::bursts::{Burst, QUIET, RETRY, Span, last_series};
 use crate::logs::complaints::Topic;
 use crate::logs::event::{self, Id, Library, SECOND, between};

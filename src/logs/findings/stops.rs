@@ -1,7 +1,7 @@
 //! Quotes the last words of the logs that end badly, and the starts of members that keep being restarted.
 
 use super::{Ending, Finding, Sources, Standing, Weight};
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 use crate::logs::bursts::{QUIET, Span};
 use crate::logs::complaints::Topic;
 use crate::logs::downtime::Reason;

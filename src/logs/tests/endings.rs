@@ -138,7 +138,7 @@ fn a_known_fault_counts_at_any_level_unless_it_is_relayed() {
 #[test]
 fn a_killed_process_has_no_last_words_and_its_old_warning_gives_no_step() {
     let journal = |second: i64, text: &str| format!("{} m1 {text}\n", utc_micros(NOW + second * SECOND));
-    for fault in general_faults().filter(|fault| fault.kind != crate::insight::Kind::Memory) {
+    for fault in general_faults().filter(|fault| fault.kind != crate::diagnosis::Kind::Memory) {
         let warning = format!("vault[7]: [WARN] storage.raft: saw {} here", fault.patterns[0].replace('*', " "));
         let death = "vault.service: Main process exited, code=killed, status=9/KILL";
         let report = analyze(&[journal(100, &warning) + &journal(130, &format!("systemd[1]: {death}"))]);

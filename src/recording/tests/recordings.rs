@@ -306,7 +306,7 @@ fn only_idle_real_time_views_are_rate_limited() {
     let mut idle = ClusterView { pace: Pace::REAL, ..at(0) };
     views::change(&mut idle.nodes[2], |report| report.metrics.applied_per_second = 0.0);
     let later = |view: &ClusterView, now| ClusterView { now, ..view.clone() };
-    assert!(crate::insight::is_idle(&idle));
+    assert!(crate::diagnosis::is_idle(&idle));
     assert!(!is_worth_recording(&idle, &later(&idle, ClusterTime::from_millis(50))));
     assert!(is_worth_recording(
         &later(&idle, ClusterTime::from_millis(990)),

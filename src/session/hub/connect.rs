@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Hub, nodes, other_clusters, requests};
-use crate::insight::NoService;
+use crate::diagnosis::NoService;
 use crate::model::ConnectFailure;
 use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;

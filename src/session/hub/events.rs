@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::Hub;
-use crate::insight;
+use crate::diagnosis;
 use crate::model::{
     Answer, ClusterEvent, ClusterEventKind, ForecastEvaluation, Observation, OperationId, PastForecast,
 };
@@ -137,7 +137,7 @@ impl Hub {
             Some(ForecastEvaluation::Wrong { .. }) => Some(false),
             Some(ForecastEvaluation::Inconclusive(_)) | None => None,
         };
-        self.emit(ClusterEventKind::Forecast { message: insight::describe_past_forecast(past), was_correct });
+        self.emit(ClusterEventKind::Forecast { message: diagnosis::describe_past_forecast(past), was_correct });
     }
 
     pub(super) fn emit_at(&mut self, at: ClusterTime, kind: ClusterEventKind) {

@@ -11,7 +11,7 @@ use futures_util::future::select_all;
 use tokio::sync::mpsc;
 
 use super::{Hub, URGENT_VIEW_INTERVAL, VIEW_INTERVAL};
-use crate::insight;
+use crate::diagnosis;
 use crate::model::{Hosting, Pace, Request};
 use crate::session::handle::has_answered;
 use crate::transport::net::BoxFuture;
@@ -46,7 +46,8 @@ impl Hub {
         if is_new && !has_answered(&view) {
             return POLL_INTERVAL;
         }
-        let is_quiet = view.pace.is_slow() && self.clock.now() >= self.busy_at + IDLE_AFTER && insight::is_quiet(&view);
+        let is_quiet =
+            view.pace.is_slow() && self.clock.now() >= self.busy_at + IDLE_AFTER && diagnosis::is_quiet(&view);
         if is_quiet { QUIET_DEMO_INTERVAL } else { VIEW_INTERVAL }
     }
 
@@ -58,7 +59,7 @@ impl Hub {
             return None;
         }
         let changed: Vec<_> = self.nodes.all().iter().map(|node| node.handle.changed()).collect::<Option<_>>()?;
-        if changed.is_empty() || !insight::is_idle(&self.publisher.latest()) {
+        if changed.is_empty() || !diagnosis::is_idle(&self.publisher.latest()) {
             self.busy_at = self.clock.now();
             return None;
         }

@@ -56,7 +56,7 @@ use super::Guard;
 use super::clock::SessionClock;
 use super::launcher::{Launcher, ProcessControl};
 use super::past_file::PastFile;
-use crate::insight::LostElections;
+use crate::diagnosis::LostElections;
 use crate::machine::{self, CommandSet};
 use crate::model::exchange::SubscriptionLevel;
 use crate::model::request::ControlRequest;

@@ -229,7 +229,7 @@ impl Hub {
         self.members().check_member(to)?;
         // A native leader chooses its successor itself.
         let view = self.publisher.latest();
-        let to = if view.is_polled() { to.or_else(|| crate::insight::best_successor(&view)) } else { to };
+        let to = if view.is_polled() { to.or_else(|| crate::diagnosis::best_successor(&view)) } else { to };
         let requests: Vec<AddressedRequest> = self
             .members()
             .targets(Target::Leader)?

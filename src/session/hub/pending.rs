@@ -9,7 +9,7 @@ use super::availability::is_down;
 use super::conditions::{self, Wait};
 use super::crashes::TimedCrash;
 use super::{Hub, VIEW_INTERVAL};
-use crate::insight;
+use crate::diagnosis;
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
@@ -210,8 +210,8 @@ impl Hub {
             let answer = match topic {
                 None => Answer::Status(view),
                 Some(topic) => {
-                    let diagnosis = insight::diagnose(&view, None).about(&view, topic);
-                    let why = insight::report::why::WhyDocument::new(&view, None, topic, &diagnosis);
+                    let diagnosis = diagnosis::diagnose(&view, None).about(&view, topic);
+                    let why = diagnosis::report::why::WhyDocument::new(&view, None, topic, &diagnosis);
                     match diagnosis.reason.refusal() {
                         Some(code) => Answer::Refused { code, message: why.message() },
                         None => Answer::Done(why.line()),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 
 use super::HubConfig;
-use crate::insight::signals::{self, SignalHistory};
+use crate::diagnosis::signals::{self, SignalHistory};
 use crate::model::coverage::Coverage;
 use crate::model::signal::{Reading, SignalTable};
 use crate::model::{Alarm, Cause, ClusterView};

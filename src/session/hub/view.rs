@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::alarms::mark_halted;
 use super::{Hub, divergence};
-use crate::insight::{ForecastTracker, HistoryTracker, IncidentTracker, MemberChanges};
+use crate::diagnosis::{ForecastTracker, HistoryTracker, IncidentTracker, MemberChanges};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterView, NodeView, Operation, OperationId, PastForecast, RunState, SafetyView,
     SessionView,

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::io::Write as _;
 
 use super::reported::{self, Session, from_env};
-use crate::insight::{describe_forecast, evaluate_forecast, forecast, stable_summary};
+use crate::diagnosis::{describe_forecast, evaluate_forecast, forecast, stable_summary};
 use crate::model::{
     ClusterView, ExpectedWrites, Forecast, ForecastEvaluation, LinkRule, Links, MemberOperation, MemberPlan, NodeView,
     ObservedOutcome, Operation, RunState, Target, grammar, impact,

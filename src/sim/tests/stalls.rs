@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 
 use super::reported::{self, Session, from_env};
-use crate::insight::{NodeProblem, Reason, Verdict, diagnose, verdict};
+use crate::diagnosis::{NodeProblem, Reason, Verdict, diagnose, verdict};
 use crate::model::{ClusterView, NodeView, Operation, Target};
 use crate::raft::{NodeId, Role};
 use crate::sim::{Limits, ProcessStatus, Profile, ReportedCluster, RunPlan, StallRemedy, World, WriteProgress};

@@ -2,7 +2,7 @@
 
 use super::page::labeled;
 use super::{health, journal, log};
-use crate::insight::{self, paper_rules};
+use crate::diagnosis::{self, paper_rules};
 use crate::model::{ClusterView, ElectionRules, Operation, Target, Topic, policy};
 use crate::tui::action::BrowseAction;
 use crate::tui::command;
@@ -41,7 +41,7 @@ pub(crate) fn topics(state: &State) -> [Topic; 2] {
 /// Returns the first suggested fix that the session may run, preferring the fix for writes.
 pub(crate) fn remedy(state: &State) -> Option<Operation> {
     let view = &state.view;
-    let cluster = insight::diagnose(view, None);
+    let cluster = diagnosis::diagnose(view, None);
     let selected = cluster.clone().about(view, topics(state)[1]);
     let mut fixes = [cluster.fix(), selected.fix()].into_iter().flatten();
     fixes.find(|fix| policy::required_for(fix).is_met(&view.session)).cloned()
@@ -65,11 +65,11 @@ fn lesson_of_paper_rules(view: &ClusterView) -> Option<String> {
 /// Returns the diagnosis of writes and of the selection, and the fix that Enter applies.
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let topics = topics(state);
-    let view = insight::as_running(&state.view);
-    let cluster = insight::diagnose(&view, health::surveyed_groups(state));
+    let view = diagnosis::as_running(&state.view);
+    let cluster = diagnosis::diagnose(&view, health::surveyed_groups(state));
     let selected = cluster.clone().about(&view, topics[1]);
     let verdict =
-        if insight::is_electing(&view) { "wait for an election".to_owned() } else { cluster.verdict.to_string() };
+        if diagnosis::is_electing(&view) { "wait for an election".to_owned() } else { cluster.verdict.to_string() };
     let slot = if cluster.reason.is_healthy() { Slot::Text } else { Slot::Warn };
     let mut lines = labeled("writes", &verdict, slot, theme, columns);
     if state.view.stopped {
@@ -116,7 +116,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
             ));
         }
     }
-    for (at, line) in insight::unmeasured(&view, &[]).iter().enumerate() {
+    for (at, line) in diagnosis::unmeasured(&view, &[]).iter().enumerate() {
         lines.extend(labeled(if at == 0 { "unknown" } else { "" }, &safe(line), Slot::Muted, theme, columns));
     }
     if let Some(remedy) = remedy(state) {

@@ -15,7 +15,7 @@ use tui_input::Input;
 
 use super::drills::{self, DrillRequest};
 use super::{header, health, prompt};
-use crate::insight;
+use crate::diagnosis;
 use crate::model::grammar::DEFAULT_ARM_DURATION;
 use crate::model::impact::{self, Impact};
 use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, policy, values};
@@ -276,7 +276,7 @@ pub(crate) fn preview(state: &mut State, operation: &Operation) -> bool {
     }
     let operation = impact::resolve(&state.view, operation.clone());
     let Some(impact) = impact::estimate(&state.view, &operation).filter(Impact::is_mild) else { return false };
-    let expected = safe(&insight::describe_expected_effect(&state.view, &operation));
+    let expected = safe(&diagnosis::describe_expected_effect(&state.view, &operation));
     let preview = Preview { operation, impact, expected, opened_at: state.clock.now() };
     state.mode = InputMode::Dialog(Dialog::Preview(Box::new(preview)));
     state.toast = None;
@@ -291,7 +291,7 @@ pub(crate) fn refresh_forecast(state: &mut State) {
         Dialog::Confirm(confirm) => (&confirm.operation, &mut confirm.expected),
         Dialog::Arm(_) | Dialog::Pick(_) | Dialog::Refusal(_) => return,
     };
-    let now = safe(&insight::describe_expected_effect(&state.view, operation));
+    let now = safe(&diagnosis::describe_expected_effect(&state.view, operation));
     state.display.invalidate_if(now != *expected);
     *expected = now;
 }
@@ -316,7 +316,7 @@ pub(crate) fn open_confirm(state: &mut State, operation: Operation, impact: Impa
     let drill = None;
     let error = None;
     let opened_at = state.clock.now();
-    let expected = safe(&insight::describe_expected_effect(&state.view, &operation));
+    let expected = safe(&diagnosis::describe_expected_effect(&state.view, &operation));
     let confirm = Confirm { operation, impact, expected, typed, drill, error, opened_at };
     state.mode = InputMode::Dialog(Dialog::Confirm(Box::new(confirm)));
     state.toast = None;
@@ -525,7 +525,7 @@ fn run_confirmed(
     };
     if !now.as_ref().map_or(names_cluster && confirmed.is_mild(), same) {
         let now = match now {
-            Some(now) if !now.is_mild() => safe(&insight::describe_expected_effect(&state.view, &operation)),
+            Some(now) if !now.is_mild() => safe(&diagnosis::describe_expected_effect(&state.view, &operation)),
             Some(_) | None => String::from("leader and quorum are now safe"),
         };
         toast(state, Tone::Warn, format!("the cluster has changed, nothing was done: {now}"));

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use super::page::{label, labeled};
-use crate::insight;
-use crate::insight::logs::{Cell, cell};
+use crate::diagnosis;
+use crate::diagnosis::logs::{Cell, cell};
 use crate::model::{EntryContent, Topic};
 use crate::raft::{Index, NodeId, format_node_ids};
 use crate::tui::layout;
@@ -88,7 +88,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, index: Index, columns: u16) ->
     if let Some(who) = acknowledged(state, &context, index).filter(|_| !is_conflict) {
         push_field("on disk", &who, Slot::Text);
     }
-    let reason = insight::diagnose(&state.view, None).about(&state.view, Topic::Entry(index)).reason;
+    let reason = diagnosis::diagnose(&state.view, None).about(&state.view, Topic::Entry(index)).reason;
     push_field("state", &safe(&reason.to_string()), if reason.is_healthy() { Slot::Text } else { Slot::Warn });
     lines.push(Vec::new());
     let wide = usize::from(layout::name_width(state)) + 2;

@@ -4,7 +4,7 @@
 
 use super::page::labeled;
 use super::side;
-use crate::insight;
+use crate::diagnosis;
 use crate::model::{ClusterView, ForecastEvaluation, PastForecast};
 use crate::tui::command;
 use crate::tui::state::State;
@@ -54,13 +54,13 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16, shown: Option<u6
     if forecasts.is_empty() {
         return lines;
     }
-    let score = insight::describe_score(&state.view.forecast_log.score);
+    let score = diagnosis::describe_score(&state.view.forecast_log.score);
     lines.push(Vec::new());
     lines.extend(labeled("forecasts", &score, Slot::Title, theme, columns));
     for past in forecasts.iter().rev() {
         let mut entry = labeled(
             outcome_name(past),
-            &safe(&insight::describe_past_forecast(past)),
+            &safe(&diagnosis::describe_past_forecast(past)),
             slot(past.result.as_ref()),
             theme,
             columns,
@@ -80,7 +80,7 @@ fn forecast_lines(state: &State, past: &PastForecast, theme: &Theme, columns: u1
         |word: &str, value: &str, slot: Slot| lines.extend(labeled(word, &safe(value), slot, theme, columns));
     push_field("did", &command::line(state.session.grammar(), &forecast.operation), Slot::Text);
     push_field("when", &state.time_of(past.at), Slot::Text);
-    push_field("expected", &insight::describe_forecast(&state.view, forecast), Slot::Text);
-    push_field(outcome_name(past), &insight::describe_forecast_result(past), slot(past.result.as_ref()));
+    push_field("expected", &diagnosis::describe_forecast(&state.view, forecast), Slot::Text);
+    push_field(outcome_name(past), &diagnosis::describe_forecast_result(past), slot(past.result.as_ref()));
     lines
 }

@@ -7,7 +7,7 @@ use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
 use super::search::FilteredList;
-use crate::insight::group_list::{GroupHealth, GroupState};
+use crate::diagnosis::group_list::{GroupHealth, GroupState};
 use crate::session::groups::SurveyResult;
 use crate::tui::action::{BrowseAction, OverlayAction};
 use crate::tui::effect::Effect;

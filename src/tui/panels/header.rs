@@ -9,7 +9,7 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 
 use super::{dialog, health, tabs};
-use crate::insight;
+use crate::diagnosis;
 use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_AGE, SessionMode};
 use crate::raft::{NodeId, Term};
 use crate::tui::action::BrowseAction;
@@ -31,14 +31,14 @@ const LONG_CLOCK_WIDTH: u16 = 110;
 
 pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer) {
     let area = areas.header;
-    let view = &*insight::as_running(&state.view);
+    let view = &*diagnosis::as_running(&state.view);
     buf.set_style(area, theme.style(Slot::Bar));
     let mut first = vec![name(state, theme), leadership(state, view, theme), nodes_up(view, theme)];
     first.extend(joint(view, theme));
     let mut writes = health::summary(view, theme);
     if let Some(Ok(groups)) = state.session.groups()
         && groups.has_stalled_group()
-        && insight::verdict(view).is_healthy()
+        && diagnosis::verdict(view).is_healthy()
     {
         writes[0] = status_item(10, vec![span(" WRITES STALLED in other groups ", theme.style(Slot::Violation))]);
     }
@@ -133,12 +133,12 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
             (format!("{leader} leads"), format!("{}, per its followers", in_term(term)), Slot::Warn)
         }
         [] if health::is_starting(view) => ("starting".into(), String::new(), Slot::Muted),
-        [] if !insight::is_known(view) && view.session.hosting == Hosting::Attached => {
+        [] if !diagnosis::is_known(view) && view.session.hosting == Hosting::Attached => {
             ("leader unknown".into(), String::new(), Slot::Warn)
         }
-        [] if insight::is_electing(view) => ("electing a leader".into(), String::new(), Slot::Candidate),
+        [] if diagnosis::is_electing(view) => ("electing a leader".into(), String::new(), Slot::Candidate),
         [] => ("no leader".into(), String::new(), Slot::Bad),
-        [leader] if !insight::is_known(view) => (format!("{} led", leader.id), in_term(leader.term), Slot::Muted),
+        [leader] if !diagnosis::is_known(view) => (format!("{} led", leader.id), in_term(leader.term), Slot::Muted),
         [leader] => {
             let star = state.glyphs().leader;
             (format!("{star} {} leads{}", leader.id, in_term(leader.term)), String::new(), Slot::Leader)
@@ -158,8 +158,9 @@ pub(crate) fn count_members(view: &ClusterView) -> (String, Slot) {
     let members: Vec<_> = view.nodes.iter().filter(|node| is_member(&node.id)).collect();
     let runs = |id: &&NodeId| is_member(id) && view.node(**id).is_some_and(NodeView::is_running);
     let is_watched = view.session.hosting == Hosting::Attached || (view.is_polled() && view.running_count() > 0);
-    let cut_off = if is_watched { insight::cut_off(view) } else { Vec::new() };
-    let groups = if view.links.is_empty() && cut_off.is_empty() { Vec::new() } else { insight::connected_groups(view) };
+    let cut_off = if is_watched { diagnosis::cut_off(view) } else { Vec::new() };
+    let groups =
+        if view.links.is_empty() && cut_off.is_empty() { Vec::new() } else { diagnosis::connected_groups(view) };
     let sides: Vec<_> =
         groups.iter().map(|group| group.iter().filter(runs).count()).filter(|count| *count > 0).collect();
     let (count, word) = if sides.len() > 1 {
@@ -167,12 +168,12 @@ pub(crate) fn count_members(view: &ClusterView) -> (String, Slot) {
     } else if !cut_off.is_empty() {
         (sides.first().map(|count| count.saturating_sub(cut_off.len())), "connected")
     } else if is_watched {
-        (insight::count_up(view), "up")
+        (diagnosis::count_up(view), "up")
     } else {
         let running: Vec<_> = members.iter().filter(|node| node.is_running()).collect();
         // A fault on a single link can cut a node off from its leader without dividing the cluster.
         let is_cut_off = |node: &NodeView| {
-            !view.links.is_empty() && matches!(insight::presence(view, node), insight::Presence::Silent { .. })
+            !view.links.is_empty() && matches!(diagnosis::presence(view, node), diagnosis::Presence::Silent { .. })
         };
         let cut_off = running.iter().filter(|node| is_cut_off(node)).count();
         (Some(running.len() - cut_off), if cut_off > 0 { "connected" } else { "up" })
@@ -285,14 +286,14 @@ pub(crate) fn draw_one_line(state: &State, theme: &Theme, area: Rect, buf: &mut 
     let leaders = view.self_declared_leaders();
     let leads = match leaders[..] {
         [] if let Some((leader, _)) = view.unreachable_leader() => format!("{leader} leads"),
-        [] if !insight::is_known(view) && view.session.hosting == Hosting::Attached => "leader unknown".into(),
+        [] if !diagnosis::is_known(view) && view.session.hosting == Hosting::Attached => "leader unknown".into(),
         [] => String::from("no leader"),
         [leader] => format!("{} leads", leader.id),
         [..] => format!("{} leaders", leaders.len()),
     };
     let is_violated = view.safety.violations().next().is_some();
     let (writes, slot) =
-        if is_violated { ("SAFETY VIOLATED", Slot::Bad) } else { health::verdict_label(&insight::as_running(view)) };
+        if is_violated { ("SAFETY VIOLATED", Slot::Bad) } else { health::verdict_label(&diagnosis::as_running(view)) };
     if let InputMode::Dialog(dialog) = &state.mode {
         LineWriter::new(buf, area, 0, state).write(&dialog::one_line(dialog), theme.style(Slot::Key));
         return;

@@ -3,7 +3,7 @@
 //! Callers pass a `view` in which the cluster's clock appears to be running. Stopping the clock
 //! therefore does not change the summary.
 
-use crate::insight::{self, Diagnosis, Finding, Kind, Severity, Verdict};
+use crate::diagnosis::{self, Diagnosis, Finding, Kind, Severity, Verdict};
 use crate::model::{ActiveFault, Alarm, ClusterView, Hosting, Latency, RunState, policy};
 use crate::session::groups::SurveyResult;
 use crate::tui::action::BrowseAction;
@@ -29,7 +29,7 @@ pub(crate) fn findings(state: &State, view: &ClusterView) -> Vec<Finding> {
     if is_starting(view) {
         return Vec::new();
     }
-    insight::diagnose(view, surveyed_groups(state)).lasting(view).findings
+    diagnosis::diagnose(view, surveyed_groups(state)).lasting(view).findings
 }
 
 /// Returns the survey of the cluster's groups, if there is one. The notice line reports a failed one.
@@ -46,12 +46,12 @@ pub(crate) const fn slot_of(finding: &Finding) -> Slot {
 }
 
 fn is_transient(view: &ClusterView) -> bool {
-    is_starting(view) || insight::is_electing(view)
+    is_starting(view) || diagnosis::is_electing(view)
 }
 
 /// Returns the verdict on writes in two words, and its style.
 pub(crate) fn verdict_label(view: &ClusterView) -> (&'static str, Slot) {
-    match insight::verdict(view) {
+    match diagnosis::verdict(view) {
         Verdict::Ok { .. } | Verdict::Idle => ("writes work", Slot::Ok),
         _ if is_transient(view) => ("writes wait", Slot::Text),
         Verdict::Slow { .. } => ("writes slow", Slot::Warn),
@@ -63,9 +63,9 @@ pub(crate) fn verdict_label(view: &ClusterView) -> (&'static str, Slot) {
 /// Returns status items that show whether writes work, how many nodes may fail, and whether a
 /// safety rule is broken.
 pub(crate) fn summary(view: &ClusterView, theme: &Theme) -> Vec<StatusItem> {
-    let (verdict, (words, slot)) = (insight::verdict(view), verdict_label(view));
+    let (verdict, (words, slot)) = (diagnosis::verdict(view), verdict_label(view));
     let more = if matches!(verdict, Verdict::Stalled { is_lower_bound: true, .. }) { "+" } else { "" };
-    let since = insight::unhealthy_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}{more}", age(us)));
+    let since = diagnosis::unhealthy_us(view).filter(|_| slot != Slot::Text).map(|us| format!(" {}{more}", age(us)));
     let pad = if slot == Slot::Violation { " " } else { "" };
     let short = vec![span(format!("{pad}{words}{}{pad}", since.unwrap_or_default()), theme.style(slot))];
     let mut long = short.clone();
@@ -89,7 +89,7 @@ fn throughput(per_second: Option<f32>, latency: Latency) -> String {
 }
 
 fn fault_tolerance(view: &ClusterView, theme: &Theme) -> StatusItem {
-    let (long, short, slot) = match insight::tolerated_failures(view) {
+    let (long, short, slot) = match diagnosis::tolerated_failures(view) {
         None => {
             let text = if view.knows_voters() { "margin unknown" } else { "voters unknown" };
             return status_item(7, vec![span(text, theme.style(Slot::Unknown))]);
@@ -147,7 +147,7 @@ pub(crate) fn cause(state: &State, view: &ClusterView, theme: &Theme) -> Option<
     if is_in_pane || is_transient(view) {
         return None;
     }
-    let Diagnosis { reason, findings, .. } = insight::diagnose(view, surveyed_groups(state)).lasting(view);
+    let Diagnosis { reason, findings, .. } = diagnosis::diagnose(view, surveyed_groups(state)).lasting(view);
     // An injected fault has its own status item, which is shorter than a list of links.
     let worst = findings.into_iter().find(|finding| finding.kind != Kind::LinkFault)?;
     let key = format!("; {}: why", state.keymap.key_of(BrowseAction::Why));

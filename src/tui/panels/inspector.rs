@@ -11,7 +11,7 @@ use ratatui::widgets::Widget;
 
 use super::page::{LABEL_WIDTH, label, labeled};
 use super::{health, links};
-use crate::insight::{self, describe_step_down};
+use crate::diagnosis::{self, describe_step_down};
 use crate::model::TICK;
 use crate::model::{ClusterView, Latency, Metrics, NativeReport, NodeView, RunState, Traffic};
 use crate::raft::event::ProgressMode;
@@ -178,7 +178,7 @@ fn polled_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec
         ("log", format!("last {}  commit {}  applied {}", or_dash(last), or_dash(node.commit), or_dash(node.applied))),
         ("disk", format!("sync p50 {} p99 {}", time(vitals.sync.p50), time(vitals.sync.p99))),
     ]);
-    fields.extend(vitals.database.map(|database| ("database", insight::describe_database(&database))));
+    fields.extend(vitals.database.map(|database| ("database", diagnosis::describe_database(&database))));
     let slot = if context.is_fresh(node) { Slot::Text } else { Slot::Muted };
     let mut lines: Vec<_> =
         fields.iter().flat_map(|(word, value)| labeled(word, value, slot, context.theme, columns)).collect();

@@ -2,7 +2,7 @@
 //!
 //! Cells show probe results, except where a fault cuts the link. Unmeasured links are marked as such.
 
-use crate::insight::{self, MeasuredLink, Reachability};
+use crate::diagnosis::{self, MeasuredLink, Reachability};
 use crate::model::values::print_size;
 use crate::model::{ClusterView, LinkRule, ProbeLoss, Topic};
 use crate::raft::NodeId;
@@ -19,8 +19,9 @@ const CELL_WIDTH: (u16, u16) = (9, 14);
 /// Returns a blocked link, preferring a link to or from the selected node.
 pub(crate) fn blocked_link(state: &State) -> Option<Topic> {
     let ids = || state.view.nodes.iter().map(|node| node.id);
-    let is_bad =
-        |(from, to): &(NodeId, NodeId)| from != to && insight::link(&state.view, *from, *to).reachability.is_blocked();
+    let is_bad = |(from, to): &(NodeId, NodeId)| {
+        from != to && diagnosis::link(&state.view, *from, *to).reachability.is_blocked()
+    };
     let mut bad: Vec<_> = ids().flat_map(|from| ids().map(move |to| (from, to))).filter(is_bad).collect();
     bad.sort_by_key(|(from, to)| ![from, to].contains(&&state.panels.nodes.selected()));
     bad.first().map(|(from, to)| Topic::Link { from: *from, to: *to })
@@ -42,7 +43,7 @@ pub(crate) fn describe_rule(rule: LinkRule) -> String {
 
 /// Describes the link between `node` and `peer` in both directions, as in `30ms, no loss`.
 pub(crate) fn describe_peer(view: &ClusterView, node: NodeId, peer: NodeId) -> String {
-    let [outbound, inbound] = [(node, peer), (peer, node)].map(|(from, to)| insight::link(view, from, to));
+    let [outbound, inbound] = [(node, peer), (peer, node)].map(|(from, to)| diagnosis::link(view, from, to));
     let [sent, received] = [outbound, inbound].map(|link| match link.reachability {
         Reachability::Unknown => String::from("not measured"),
         Reachability::Cut => String::from("cut"),
@@ -70,8 +71,8 @@ struct LinkCell<'a> {
 
 impl<'a> LinkCell<'a> {
     fn new(context: &'a DrawContext<'a>, from: NodeId, to: NodeId) -> Self {
-        let link = insight::link(context.view, from, to);
-        Self { context, from, to, link, back: insight::link(context.view, to, from).reachability }
+        let link = diagnosis::link(context.view, from, to);
+        Self { context, from, to, link, back: diagnosis::link(context.view, to, from).reachability }
     }
 
     /// Returns whether the link is blocked while the opposite direction works.

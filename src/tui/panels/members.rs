@@ -13,7 +13,7 @@ use ratatui::widgets::Widget;
 
 use super::nodes;
 use super::prompt::{self, PromptKind};
-use crate::insight;
+use crate::diagnosis;
 use crate::model::{ClusterView, Hosting, MemberOperation, MemberPlan, Operation};
 use crate::raft::{ChangeRefusal, Configuration, NodeId};
 use crate::tui::action::MembersAction;
@@ -306,9 +306,10 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
         (None, Err(reason), _) => (reason.clone(), theme.style(Slot::Error)),
         (None, _, Some(Err(refused))) => (safe(&refused.message), theme.style(Slot::Bad)),
         (None, Ok(Some(operation)), Some(Ok(plan))) => {
-            let forecast = insight::forecast(context.view, &Operation::Members(operation.clone()));
-            let course = forecast.map(|forecast| format!("; {}", safe(&insight::brief_forecast(&forecast))));
-            let margin = insight::quorum_margin(&insight::as_running(context.view), plan.after.voters(), plan.added);
+            let forecast = diagnosis::forecast(context.view, &Operation::Members(operation.clone()));
+            let course = forecast.map(|forecast| format!("; {}", safe(&diagnosis::brief_forecast(&forecast))));
+            let margin =
+                diagnosis::quorum_margin(&diagnosis::as_running(context.view), plan.after.voters(), plan.added);
             let are_all_usable = margin.is_some_and(|margin| margin.available == plan.after.voters().len());
             let tolerance = if are_all_usable { plan.tolerance() } else { String::from("not all voters are usable") };
             (tolerance + &course.unwrap_or_default(), theme.style(Slot::Text))
@@ -328,7 +329,7 @@ fn draw_summary(context: &DrawContext<'_>, draft: &MembersDraft, area: Rect, buf
 /// Formats a voter set with the number of available voters and the size of its majority.
 fn voters_line(context: &DrawContext<'_>, word: &'static str, voters: &[NodeId], new: Option<NodeId>) -> Vec<Span> {
     let theme = context.theme;
-    let margin = insight::quorum_margin(&insight::as_running(context.view), voters, new);
+    let margin = diagnosis::quorum_margin(&diagnosis::as_running(context.view), voters, new);
     let majority = voters.len() / 2 + 1;
     let names: Vec<_> = voters.iter().map(ToString::to_string).collect();
     let (has, slot) = match margin.map(|margin| margin.available) {

@@ -9,7 +9,7 @@ use ratatui::style::Style;
 use ratatui::widgets::Widget;
 
 use super::{data, log};
-use crate::insight::{self, Presence};
+use crate::diagnosis::{self, Presence};
 use crate::model::{ClusterView, Figure, Hosting, Metrics, NodeView, ReadProbe, RunState, STALE_AGE, Unit};
 use crate::raft::status::Status;
 use crate::raft::{Index, NodeId, Role};
@@ -173,7 +173,7 @@ pub(crate) fn sorted_nodes(state: &State) -> Vec<&NodeView> {
     match state.panels.nodes.order {
         NodeOrder::Id => {}
         NodeOrder::Health => nodes.sort_by_key(|node| {
-            let is_healthy = insight::presence(view, node) == Presence::Up && !node.is_quarantined();
+            let is_healthy = diagnosis::presence(view, node) == Presence::Up && !node.is_quarantined();
             (Some(node.id) != leader, is_healthy)
         }),
         NodeOrder::Lag => nodes.sort_by_key(|node| std::cmp::Reverse(view.lag(node))),
@@ -189,7 +189,7 @@ fn shows_node(state: &State, node: &NodeView) -> bool {
     }
     let role = node.role_name().unwrap_or_default();
     let address = node.connection.as_ref().map_or("", |reach| reach.address.as_str());
-    let presence = insight::presence(&state.view, node).name();
+    let presence = diagnosis::presence(&state.view, node).name();
     matches_filter(filter, &format!("{} {role} {} {presence} {address}", node.id, node.run_state.name()))
 }
 

@@ -6,7 +6,7 @@ use ratatui::buffer::Buffer;
 use super::health::Cause;
 use super::presentation::active_show;
 use super::{events, health, tour};
-use crate::insight;
+use crate::diagnosis;
 use crate::model::{ClusterView, FaultKind, NodeView, RunState};
 use crate::tui::action::BrowseAction;
 use crate::tui::layout::Areas;
@@ -34,7 +34,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
 
 /// Returns what is wrong with the cluster, and at most one piece of advice.
 fn items(state: &State, theme: &Theme) -> Vec<StatusItem> {
-    let view = &*insight::as_running(&state.view);
+    let view = &*diagnosis::as_running(&state.view);
     let item = |priority, text: String, slot| status_item(priority, vec![span(text, theme.style(slot))]);
     let gives_tips =
         matches!(state.mode, InputMode::Browse) && state.tour.is_none() && state.session.capabilities().owns_cluster;
@@ -47,7 +47,7 @@ fn items(state: &State, theme: &Theme) -> Vec<StatusItem> {
     };
     let mut all: Vec<_> = cause.into_iter().chain(health::problems(state, view, theme)).chain(advice).collect();
     all.extend(groups_trouble(state).map(|summary| item(5, summary, Slot::Warn)));
-    all.extend(insight::engine_warnings(&state.view).into_iter().map(|text| item(5, text, Slot::Muted)));
+    all.extend(diagnosis::engine_warnings(&state.view).into_iter().map(|text| item(5, text, Slot::Muted)));
     all
 }
 
@@ -91,7 +91,7 @@ fn recovery_tip(state: &State, view: &ClusterView) -> Option<String> {
 
 /// Returns the leader, if writes work.
 fn working_leader(view: &ClusterView) -> Option<&NodeView> {
-    view.leader().filter(|_| insight::verdict(view).is_healthy())
+    view.leader().filter(|_| diagnosis::verdict(view).is_healthy())
 }
 
 /// Suggests the next thing to try. Returns `None` while writes fail, or once the user has tried

@@ -8,7 +8,7 @@ use ratatui::layout::{Position, Rect};
 use ratatui::widgets::Widget;
 
 use super::nodes;
-use crate::insight;
+use crate::diagnosis;
 use crate::model::{ClusterView, ElectionRules, ExpectedWrites, Hosting, NodeView, Operation};
 use crate::raft::NodeId;
 use crate::tui::action::PartitionAction;
@@ -440,9 +440,9 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     } else if !draft.cuts() {
         writer.skip(2).write("all nodes are connected", muted);
     } else {
-        let forecast = insight::forecast(&state.view, &Operation::Partition(draft.groups()));
+        let forecast = diagnosis::forecast(&state.view, &Operation::Partition(draft.groups()));
         let stops = forecast.as_ref().is_some_and(|forecast| forecast.writes == ExpectedWrites::Stop);
-        let expected = forecast.map(|forecast| safe(&insight::brief_forecast(&forecast))).unwrap_or_default();
+        let expected = forecast.map(|forecast| safe(&diagnosis::brief_forecast(&forecast))).unwrap_or_default();
         writer.skip(2).write(&expected, theme.style(if stops { Slot::Bad } else { Slot::Text }));
     }
     let mut writer = LineWriter::new(buf, inner, y + 1, state);

@@ -6,7 +6,7 @@
 use ratatui::buffer::Buffer;
 
 use super::diagram::placement;
-use crate::insight::logs;
+use crate::diagnosis::logs;
 use crate::model::{ClusterView, Hosting, NodeView, Operation};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;

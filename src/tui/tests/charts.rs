@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::insight::HistoryTracker;
-use crate::insight::group_list::{GroupHealth, GroupList, GroupState};
-use crate::insight::trends::Metric;
+use crate::diagnosis::HistoryTracker;
+use crate::diagnosis::group_list::{GroupHealth, GroupList, GroupState};
+use crate::diagnosis::trends::Metric;
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, DatabaseSize, Figure, RunState};
 use crate::raft::{Index, NodeId, Term};
@@ -96,7 +96,7 @@ fn logs_appear_while_they_are_short_or_conflict_and_on_their_key() {
     }
     let mut conflict = views::partitioned();
     conflict.session.hosting = crate::model::Hosting::Attached;
-    assert!(crate::insight::logs::find_anomalies(&conflict).iter().any(|anomaly| anomaly.is_conflict));
+    assert!(crate::diagnosis::logs::find_anomalies(&conflict).iter().any(|anomaly| anomaly.is_conflict));
     assert!(!Screen::new(120, 50, conflict).state.areas().log.is_empty());
 }
 

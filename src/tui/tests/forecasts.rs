@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::insight::{evaluate_forecast, forecast};
+use crate::diagnosis::{evaluate_forecast, forecast};
 use crate::model::{ForecastLog, ForecastScore, ObservedOutcome, PastForecast, grammar};
 use crate::support::screen::Screen;
 use crate::support::views::healthy;

@@ -31,7 +31,7 @@ fn beginning_of_an_open_incident_stays_visible_however_much_follows() {
     for (width, height) in [(80, 24), (120, 40)] {
         for later in [0, 1, 2, 3, 5, 8, 40] {
             let mut view = with_down(&[0]);
-            let kind = FaultKind::Found(crate::insight::Kind::Down);
+            let kind = FaultKind::Found(crate::diagnosis::Kind::Down);
             let incident = Incident::new(vec![NodeId(1)], kind, "n1 crashed".into(), view.now);
             Arc::make_mut(&mut view.history).incidents.push(incident);
             let run_state = view.nodes[0].run_state.clone();

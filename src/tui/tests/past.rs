@@ -1,6 +1,6 @@
 //! A sample cluster history, built from session observations and a node's journal.
 
-use crate::insight::HistoryTracker;
+use crate::diagnosis::HistoryTracker;
 use crate::model::journal::{JournalEntry, JournalPart};
 use crate::model::{ActiveFault, ClusterEventKind, ClusterView, RunState};
 use crate::raft::{Cause, Event, EventKind, NodeId, Term};

@@ -61,7 +61,7 @@ fn no_incident_is_dropped_however_many_there_are() {
         let began = |number: u64| ClusterTime::from_secs(2 + number * 3);
         let incidents = (0..12).map(|number| {
             let member = crate::raft::NodeId(nodes - number % nodes);
-            let kind = FaultKind::Found(crate::insight::Kind::Down);
+            let kind = FaultKind::Found(crate::diagnosis::Kind::Down);
             Incident { ended: Some(began(number)), ..Incident::new(vec![member], kind, String::new(), began(number)) }
         });
         std::sync::Arc::make_mut(&mut view.history).incidents = incidents.collect();

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::toast;
-use crate::insight;
+use crate::diagnosis;
 use crate::model::narrate::{self, Severity};
 use crate::model::{
     Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Hosting, LogEntry, Observation, Operation,
@@ -40,7 +40,7 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
         !changes::is_unchanged(old, &view) || (view.pace.is_slow() && old.nodes != view.nodes)
     });
     if passes(ClusterDuration::from_secs(1)) {
-        let is_idle = matches!(state.mode, InputMode::Browse) && insight::is_idle(old) && insight::is_idle(&view);
+        let is_idle = matches!(state.mode, InputMode::Browse) && diagnosis::is_idle(old) && diagnosis::is_idle(&view);
         state.display.invalidate_header();
         state.display.invalidate_if(!is_idle || view.is_polled() || passes(IDLE_REDRAW_INTERVAL));
     }

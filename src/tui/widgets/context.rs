@@ -3,7 +3,7 @@
 use ratatui::style::Style;
 
 use super::text::{Span, span};
-use crate::insight::{self, Presence};
+use crate::diagnosis::{self, Presence};
 use crate::model::{ClusterView, ConnectFailure, FollowerProgress, Hosting, NodeView, RunState};
 use crate::raft::{Index, NodeId, Role};
 use crate::tui::glyphs::Glyphs;
@@ -34,8 +34,8 @@ impl<'a> DrawContext<'a> {
             theme,
             glyphs: state.glyphs(),
             leader: view.leader(),
-            groups: insight::connected_groups(view),
-            cut_off: if operator_layout::applies(view) { insight::cut_off(view) } else { Vec::new() },
+            groups: diagnosis::connected_groups(view),
+            cut_off: if operator_layout::applies(view) { diagnosis::cut_off(view) } else { Vec::new() },
         }
     }
 
@@ -144,7 +144,7 @@ impl<'a> DrawContext<'a> {
             RunState::Unreachable { .. } => {
                 let is_console_at_fault = node.indirect().is_out_of_reach
                     || node.failure().is_some_and(|failure| failure.is_rejection() || failure == ConnectFailure::Route);
-                !is_console_at_fault && insight::presence(self.view, node) != Presence::Up
+                !is_console_at_fault && diagnosis::presence(self.view, node) != Presence::Up
             }
             RunState::Running => self.cut_off.contains(&node.id),
             RunState::Connecting | RunState::Starting => false,

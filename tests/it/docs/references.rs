@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use raft_tui::cli::{definition, help};
-use raft_tui::insight::Kind;
+use raft_tui::diagnosis::Kind;
 use raft_tui::model::grammar::Grammar;
 
 use super::{files, read, subcommands};
@@ -171,6 +171,6 @@ fn signal_reference_lists_every_row_of_every_engine() {
     use raft_tui::engine::{ENGINES, native};
     let mut tables: Vec<_> = ENGINES.iter().map(|engine| (engine.name, engine.signals)).collect();
     tables.push(("raft-tui nodes", &native::signals::TABLE));
-    let text = raft_tui::insight::signals::manual::markdown(&tables);
+    let text = raft_tui::diagnosis::signals::manual::markdown(&tables);
     check_generated("docs/reference/signals.md", &text);
 }

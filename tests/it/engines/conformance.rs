@@ -8,15 +8,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use raft_tui::cli::commands::check::{CheckArguments, evaluate};
+use raft_tui::diagnosis::report::status::StatusDocument;
+use raft_tui::diagnosis::report::table::table;
+use raft_tui::diagnosis::report::why::WhyDocument;
+use raft_tui::diagnosis::{self, Verdict};
 use raft_tui::engine::native::Spec;
 use raft_tui::engine::polled::reading::{RaftPosition, SourceError, SourceReading};
 use raft_tui::engine::polled::track::{SourceRole, SourceSpec, TrackerConfig};
 use raft_tui::engine::polled::{self, Source};
 use raft_tui::engine::{AttachSpec, ExternalEngine, attach, native};
-use raft_tui::insight::report::status::StatusDocument;
-use raft_tui::insight::report::table::table;
-use raft_tui::insight::report::why::WhyDocument;
-use raft_tui::insight::{self, Verdict};
 use raft_tui::model::{Capabilities, ClusterView, EngineInfo, Supported, Target, Topic};
 use raft_tui::raft::{Index, Role};
 use raft_tui::recording::{Record, Recording, SessionRecorder};
@@ -95,7 +95,7 @@ async fn view_when(session: &Session, holds: impl Fn(&ClusterView) -> bool) -> A
 }
 
 fn is_healthy(view: &ClusterView) -> bool {
-    insight::verdict(view).is_healthy() && insight::count_up(view) == Some(3)
+    diagnosis::verdict(view).is_healthy() && diagnosis::count_up(view) == Some(3)
 }
 
 fn document(view: &ClusterView) -> Value {
@@ -122,7 +122,7 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
         shown += &why.to_string();
     }
     let check = evaluate(view, &CheckArguments { expect: 3, ..CheckArguments::default() });
-    let expected = if insight::verdict(view).is_healthy() { ["OK", "WARNING"] } else { ["UNKNOWN"; 2] };
+    let expected = if diagnosis::verdict(view).is_healthy() { ["OK", "WARNING"] } else { ["UNKNOWN"; 2] };
     assert!(expected.iter().any(|word| check.line.starts_with(word)), "{}", check.line);
 
     let mut recorder = SessionRecorder::new(1 << 20);
@@ -144,7 +144,7 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
         polling.is_about_setting = false;
         polling.started_unix_ms = None;
     }
-    assert_eq!((&replayed.nodes, insight::describe_writes(replayed)), (&recorded, insight::describe_writes(view)));
+    assert_eq!((&replayed.nodes, diagnosis::describe_writes(replayed)), (&recorded, diagnosis::describe_writes(view)));
 
     for (keys, (width, height)) in
         PANES.iter().flat_map(|keys| [(80, 24), (200, 60), (30, 10)].map(|size| (keys, size)))
@@ -167,7 +167,7 @@ async fn native_view_passes_conformance_checks_even_without_native_details() {
     conforms(&view, session.capabilities);
     let mut bare = (*view).clone();
     bare.nodes.iter_mut().for_each(|node| node.native = None);
-    assert_eq!(insight::verdict(&bare), insight::verdict(&view));
+    assert_eq!(diagnosis::verdict(&bare), diagnosis::verdict(&view));
     conforms(&bare, session.capabilities);
 }
 
@@ -182,7 +182,7 @@ async fn minimal_engine_health_is_unknown_until_commit_index_advances() {
 
     let view = view_when(&session, |_| true).await;
     assert!(
-        matches!(insight::verdict(&view), Verdict::Unknown { .. }),
+        matches!(diagnosis::verdict(&view), Verdict::Unknown { .. }),
         "a commit index that does not advance may be a stall"
     );
     let shown = conforms(&view, session.capabilities);

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use raft_tui::diagnosis;
 use raft_tui::engine::{AttachSpec, attach};
-use raft_tui::insight;
 use raft_tui::model::Access;
 use raft_tui::server::control::tokens::Tokens;
 use raft_tui::transport::net::Tcp;
@@ -19,12 +19,12 @@ async fn until_idle(cluster: &mut TestSession) {
     let started = std::time::Instant::now();
     let mut in_a_row = 0;
     while in_a_row < 3 {
-        assert!(started.elapsed() < TIMEOUT, "never idle: {}", insight::summary(&cluster.view()));
+        assert!(started.elapsed() < TIMEOUT, "never idle: {}", diagnosis::summary(&cluster.view()));
         let last = cluster.view();
         let next = cluster.until("another view", |view| view.version > last.version).await;
         let is_rare = next.version == last.version + 1 && next.real_now > last.real_now + Duration::from_millis(700);
         let is_fresh = next.nodes.iter().zip(&last.nodes).all(|(new, old)| new.reported_at > old.reported_at);
-        in_a_row = if is_rare && is_fresh && insight::is_idle(&next) { in_a_row + 1 } else { 0 };
+        in_a_row = if is_rare && is_fresh && diagnosis::is_idle(&next) { in_a_row + 1 } else { 0 };
     }
 }
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use raft_tui::cli::Exit;
 use raft_tui::cli::commands::check::{CheckArguments, evaluate};
+use raft_tui::diagnosis::report::table::table;
+use raft_tui::diagnosis::{Presence, Reason, Verdict, count_up, diagnose, presence, spare_voters, verdict};
 use raft_tui::engine::native::{Disks, Spec};
 use raft_tui::engine::{AttachSpec, attach};
-use raft_tui::insight::report::table::table;
-use raft_tui::insight::{Presence, Reason, Verdict, count_up, diagnose, presence, spare_voters, verdict};
 use raft_tui::model::{Access, Answer, ClusterView, NodeView, Operation, RunState, Topic};
 use raft_tui::raft::NodeId;
 use raft_tui::server::control::tokens::Tokens;
@@ -48,7 +48,7 @@ fn agreed_verdict(view: &ClusterView) -> &'static str {
     let header = Screen::new(120, 40, view.clone()).text();
     let in_header = match name {
         "ok" | "idle" => "writes work".to_owned(),
-        _ if raft_tui::insight::is_electing(view) => "writes wait".to_owned(),
+        _ if raft_tui::diagnosis::is_electing(view) => "writes wait".to_owned(),
         "stalled" => "WRITES STALLED".to_owned(),
         _ => format!("writes {name}"),
     };

@@ -46,7 +46,7 @@ impl TestSession {
             Ok(Ok(view)) => view.clone(),
             Ok(Err(_)) => panic!("{what}: the cluster has ended"),
             Err(tokio::time::error::Elapsed { .. }) => {
-                panic!("{what}: not in time; {}\n{:#?}", raft_tui::insight::summary(&self.view()), self.view())
+                panic!("{what}: not in time; {}\n{:#?}", raft_tui::diagnosis::summary(&self.view()), self.view())
             }
         }
     }

@@ -20,11 +20,11 @@ use super::observe::{Groups, Observation, Observer};
 use crate::cli::Exit;
 use crate::cli::lines::LineFormat;
 use crate::cli::thresholds::Thresholds;
-use crate::insight::group_list::GroupList;
-use crate::insight::report::coverage::{self, CoverageDocument};
-use crate::insight::report::finding::FindingDocument;
-use crate::insight::report::{Number, VERSION};
-use crate::insight::{self, Finding, NoService, Severity, Verdict, WorstFigures};
+use crate::diagnosis::group_list::GroupList;
+use crate::diagnosis::report::coverage::{self, CoverageDocument};
+use crate::diagnosis::report::finding::FindingDocument;
+use crate::diagnosis::report::{Number, VERSION};
+use crate::diagnosis::{self, Finding, NoService, Severity, Verdict, WorstFigures};
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, Limits};
 use crate::session::Session;
@@ -263,7 +263,7 @@ impl CheckDocument {
 /// Returns the number of nodes that are up. Returns `None` if that number or the list of voters is
 /// unknown.
 fn up_count(view: &ClusterView) -> Option<usize> {
-    insight::count_up(view).filter(|_| !view.is_polled() || view.knows_voters())
+    diagnosis::count_up(view).filter(|_| !view.is_polled() || view.knows_voters())
 }
 
 /// Evaluates the health of a cluster view.
@@ -274,7 +274,7 @@ pub fn evaluate(view: &ClusterView, arguments: &CheckArguments) -> CheckResult {
 
 fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
     let view = &observation.view;
-    if !is_reached(view) && insight::route_failure(view).is_none() {
+    if !is_reached(view) && diagnosis::route_failure(view).is_none() {
         return CheckResult::unknown("no node was reached in time", arguments);
     }
     let diagnosis = observation.diagnose();
@@ -286,7 +286,7 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
     };
     let state = match severity {
         Some(Severity::Unknown) => {
-            parts.extend(insight::unmeasured(view, findings));
+            parts.extend(diagnosis::unmeasured(view, findings));
             let mut result = CheckResult::unknown(&parts.join(", "), arguments);
             result.document.findings = FindingDocument::list(findings);
             return result;
@@ -301,12 +301,12 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
         worst.lag = worst.lag.max(groups.and_then(|list| list.groups().iter().filter_map(|group| group.lag).max()));
     }
     if matches!(state, CheckState::Ok) {
-        parts.insert(0, format!("no problem found: {}", insight::standing(view)));
+        parts.insert(0, format!("no problem found: {}", diagnosis::standing(view)));
     } else {
-        parts.push(insight::standing(view));
+        parts.push(diagnosis::standing(view));
     }
     parts.extend(facts(view, groups));
-    parts.extend(insight::unmeasured(view, findings));
+    parts.extend(diagnosis::unmeasured(view, findings));
     parts.extend(coverage::lines(view, findings));
     // The message must not contain `|`, which starts the performance data.
     let message = parts.join(", ").replace('|', "/");
@@ -321,7 +321,7 @@ fn judge(observation: &Observation, arguments: &CheckArguments) -> CheckResult {
 /// Formats a finding. If writes fail and the console can fix that, it says how.
 fn message(finding: &Finding) -> String {
     match finding.evidence.first() {
-        _ if finding.kind.is_about_writes() => insight::with_remedy(&finding.to_string(), finding.remedy.as_ref()),
+        _ if finding.kind.is_about_writes() => diagnosis::with_remedy(&finding.to_string(), finding.remedy.as_ref()),
         Some(evidence) if finding.is_note() => format!("{finding} ({evidence})"),
         _ => finding.to_string(),
     }
@@ -331,7 +331,7 @@ fn message(finding: &Finding) -> String {
 fn facts(view: &ClusterView, groups: Option<&GroupList>) -> Vec<String> {
     let mut facts = Vec::from_iter(groups.map(GroupList::summary));
     if !view.members.learners().is_empty() {
-        facts.push(insight::describe_membership(view));
+        facts.push(diagnosis::describe_membership(view));
     }
 
     if allows_lease_reads(view) == Some(true) {
@@ -363,8 +363,8 @@ impl CheckDocument {
             members: Some(count(view.nodes.len())),
             running: Some(count(view.running_count())),
             up: up_count(view).map(count),
-            tolerates: insight::tolerated_failures(view).map(count),
-            verdict: insight::verdict(view).name(),
+            tolerates: diagnosis::tolerated_failures(view).map(count),
+            verdict: diagnosis::verdict(view).name(),
             safety: view.safety.verdict().name(),
             quorum: view.knows_voters().then(|| count(view.quorum())),
             lag: worst.lag.map(Number),

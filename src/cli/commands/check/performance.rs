@@ -1,7 +1,7 @@
 //! Formats the performance data, which follows the `|` in a monitoring plugin's output. In that
 //! format, `U` is an unknown value, and a threshold that ends in `:` is a minimum.
 
-use crate::insight::WorstFigures;
+use crate::diagnosis::WorstFigures;
 use crate::model::ClusterView;
 use crate::util::time::Span;
 

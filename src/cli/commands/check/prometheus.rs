@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::io::{self, Write};
 
 use super::{CheckResult, CheckState};
-use crate::insight::report::Number;
-use crate::insight::{Diagnosis, Finding, Kind, Severity, Subject};
+use crate::diagnosis::report::Number;
+use crate::diagnosis::{Diagnosis, Finding, Kind, Severity, Subject};
 use crate::model::kind::Area;
 
 /// The causes of a result, as names that stay the same from one check to the next.
@@ -122,8 +122,8 @@ pub(super) fn write(result: &CheckResult, out: &mut dyn Write) -> io::Result<()>
 mod tests {
     use super::super::{CheckArguments, CheckDocument};
     use super::*;
-    use crate::insight::diagnose;
-    use crate::insight::report::finding::FindingDocument;
+    use crate::diagnosis::diagnose;
+    use crate::diagnosis::report::finding::FindingDocument;
     use crate::model::ClusterView;
 
     #[test]

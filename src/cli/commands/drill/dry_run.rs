@@ -8,10 +8,10 @@ use serde_json::json;
 use super::{RunArguments, cluster, suite};
 use crate::cli::Exit;
 use crate::cli::commands::{Output, ShutdownSignal};
+use crate::diagnosis::report::VERSION;
 use crate::drill::Drill;
 use crate::drill::dry_run::{self, DryRun};
 use crate::drill::watch::ConditionStatus;
-use crate::insight::report::VERSION;
 use crate::util::text::safe;
 
 pub(super) async fn run(

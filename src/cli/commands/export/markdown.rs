@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::lanes::has_wall_clock;
+use crate::diagnosis;
 use crate::drill::report::document::{Document, ListItem, Span, literal, plain, spans};
-use crate::insight;
 use crate::model::grammar::Grammar;
 use crate::model::narrate::describe_leaderless;
 use crate::model::{ClusterEventKind, ClusterView, Pace, VerdictKind};
@@ -54,7 +54,7 @@ fn outages(page: &mut Document, view: &ClusterView) {
         if let Some(logged) = &outage.logged {
             return spans![began, literal(describe_leaderless(logged.at_least)), plain(&logged.cause)];
         }
-        let cause = insight::outage_cause(history, outage).to_string();
+        let cause = diagnosis::outage_cause(history, outage).to_string();
         let ongoing = if outage.ended.is_none() { ", until the end" } else { "" };
         let length = if outage.is_lower_bound { outage.length(view.now) } else { outage.outage(view.now).to_string() };
         spans![began, literal(format!("{length}{ongoing}")), plain(&cause)]
@@ -129,7 +129,7 @@ pub(crate) fn page(recording: Recording, grammar: Grammar) -> String {
     if view.pace != Pace::REAL {
         summary.push(spans!["The cluster's clock ran at ", literal(view.pace)]);
     }
-    summary.push(spans!["At the end: ", plain(&insight::summary(&insight::as_running(&view)))]);
+    summary.push(spans!["At the end: ", plain(&diagnosis::summary(&diagnosis::as_running(&view)))]);
     page.list(summary.into_iter().map(ListItem::new));
     outages(&mut page, &view);
     leaders(&mut page, &view, &elections);

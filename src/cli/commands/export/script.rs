@@ -5,7 +5,7 @@
 //! cannot repeat is marked with a `# differs:` comment.
 
 use crate::cli::plain::TRY;
-use crate::insight;
+use crate::diagnosis;
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, Hosting, Operation, SimulationOperation, Target, impact};
 use crate::raft::{NodeId, Term};
@@ -50,7 +50,7 @@ fn generalize(mut operation: Operation, view: &ClusterView) -> Operation {
 }
 
 fn working_leader(view: &ClusterView) -> Option<(NodeId, Option<Term>)> {
-    view.known_leader().filter(|_| insight::verdict(&insight::as_running(view)).is_healthy())
+    view.known_leader().filter(|_| diagnosis::verdict(&diagnosis::as_running(view)).is_healthy())
 }
 
 /// Whether another node could win an election, but could not transfer leadership to `leader`.

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::lanes::{self, WriteSpan};
-use crate::insight::{self, logs};
+use crate::diagnosis::{self, logs};
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, NodeView};
 use crate::raft::{Index, MessageKind, NodeId};
@@ -135,7 +135,7 @@ impl StringTable {
 
 fn node_frame(view: &ClusterView, node: &NodeView) -> NodeFrame {
     (
-        insight::presence(view, node).name(),
+        diagnosis::presence(view, node).name(),
         node.role_name(),
         node.term.map(|term| term.0),
         node.last.map(|last| last.index.0),
@@ -167,9 +167,9 @@ fn log_rows(view: &ClusterView, strings: &mut StringTable) -> (Vec<u64>, Vec<usi
 fn cluster_frame(view: &ClusterView, strings: &mut StringTable) -> ClusterFrame {
     let ids = || view.nodes.iter().map(|node| node.id);
     let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
-    let cut = pairs.filter(|(from, to)| from != to && insight::link(view, *from, *to).reachability.is_blocked());
+    let cut = pairs.filter(|(from, to)| from != to && diagnosis::link(view, *from, *to).reachability.is_blocked());
     ClusterFrame {
-        headline: strings.intern(insight::summary(&insight::as_running(view))),
+        headline: strings.intern(diagnosis::summary(&diagnosis::as_running(view))),
         logs: log_rows(view, strings),
         leader: view.leader().map(|leader| leader.id.to_string()),
         cut: cut.map(|(from, to)| (from.to_string(), to.to_string())).collect(),

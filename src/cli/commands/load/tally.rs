@@ -9,7 +9,7 @@ use hdrhistogram::Histogram;
 use serde_json::{Value, json};
 
 use crate::cli::commands::outcome::OperationOutcome;
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::util::units::latency;
 
 /// The upper limit of the latency histograms, in microseconds.

@@ -28,7 +28,7 @@ use crate::cli::shutdown::RUNTIME_SHUTDOWN_TIMEOUT;
 use crate::cli::stdio::Printer;
 use crate::cli::telemetry::{self, Telemetry};
 use crate::cli::trace_file::TraceFile;
-use crate::insight::report::VERSION;
+use crate::diagnosis::report::VERSION;
 use crate::server::NodeConfig;
 use crate::server::host::{self, CrashedHost, Ended, HaltReason, Handover, Host, HostError, Monitoring};
 use crate::util::signals::{self, Signals};

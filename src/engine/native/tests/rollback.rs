@@ -441,7 +441,7 @@ async fn console_that_sends_nothing_notices_a_rollback_and_reports_no_violation(
         assert_stopped(&console, &second).await;
         let view = console.latest();
         assert_eq!(view.safety.violations().next(), None, "seed {seed}");
-        assert!(crate::insight::summary(&view).contains("another cluster"), "{}", crate::insight::summary(&view));
+        assert!(crate::diagnosis::summary(&view).contains("another cluster"), "{}", crate::diagnosis::summary(&view));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Chooses the charts, and gives each its rows.
 
 use super::series::{Plot, Window};
-use crate::insight::trends::Metric;
+use crate::diagnosis::trends::Metric;
 
 /// The fewest rows of a chart, without its title.
 const ROWS_MIN: usize = 2;

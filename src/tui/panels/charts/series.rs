@@ -1,7 +1,7 @@
 //! Prepares the lanes and the scale of one chart from the samples in a time window.
 
-use crate::insight::group_trends::{GroupReading, GroupSample};
-use crate::insight::trends::{self, Metric, TrendSample};
+use crate::diagnosis::group_trends::{GroupReading, GroupSample};
+use crate::diagnosis::trends::{self, Metric, TrendSample};
 use crate::model::{ClusterView, NodeView, Unit};
 use crate::raft::NodeId;
 use crate::util::text::safe;

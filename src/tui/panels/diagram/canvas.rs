@@ -11,7 +11,7 @@ use ratatui::style::Style;
 
 use super::link::{Link, overlay};
 use super::reset_weight;
-use crate::insight::{self, Reachability};
+use crate::diagnosis::{self, Reachability};
 use crate::model::{ClusterView, LinkRule, NodeView};
 use crate::raft::{MessageKind, NodeId, Role};
 use crate::tui::flights::Flight;
@@ -44,7 +44,7 @@ pub(crate) fn draw(context: &DrawContext<'_>, cards: &[(&NodeView, Rect)], area:
 
 /// Returns whether the link from `from` to `to` is blocked.
 fn is_blocked(view: &ClusterView, from: NodeId, to: NodeId) -> bool {
-    view.is_cut(from, to) || matches!(insight::link(view, from, to).reachability, Reachability::Closed { .. })
+    view.is_cut(from, to) || matches!(diagnosis::link(view, from, to).reachability, Reachability::Closed { .. })
 }
 
 /// Returns whether Raft sends messages between two nodes. Two followers never exchange messages.

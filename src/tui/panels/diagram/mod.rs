@@ -16,8 +16,8 @@ use ratatui::widgets::Widget;
 
 use self::placement::{Placement, RingOrder};
 use super::presentation::active_show;
-use crate::insight::logs::{self, ConflictingWrite};
-use crate::insight::{self, Presence, Reason, paper_rules};
+use crate::diagnosis::logs::{self, ConflictingWrite};
+use crate::diagnosis::{self, Presence, Reason, paper_rules};
 use crate::model::{ClusterView, NodeView};
 use crate::raft::event::ProgressMode;
 use crate::raft::{NodeId, Role, format_node_ids};
@@ -156,11 +156,11 @@ fn reset_weight(style: Style) -> Style {
 /// Describes what the cluster is doing. The caption uses the same view as the diagram, so the two
 /// always agree.
 pub(crate) fn caption(view: &ClusterView) -> Option<String> {
-    let view = &*insight::as_running(view);
-    insight::count_up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
+    let view = &*diagnosis::as_running(view);
+    diagnosis::count_up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
     let majority = format!("{} of {}", view.quorum(), view.members.voters().len());
     let Some(leader) = view.leader() else {
-        if let Reason::Disrupted { node, leader, .. } = insight::diagnose(view, None).reason {
+        if let Reason::Disrupted { node, leader, .. } = diagnosis::diagnose(view, None).reason {
             return Some(format!(
                 "{node} came back with a higher term, so {leader} stepped down. Pre-vote prevents this."
             ));
@@ -239,7 +239,7 @@ fn describe_conflict(write: &ConflictingWrite, leader: NodeId) -> String {
 /// (Raft paper, §6).
 pub(crate) fn draw_majorities(context: &DrawContext<'_>, writer: &mut LineWriter<'_>) {
     let view = context.view;
-    let is_up = |id: &&NodeId| view.node(**id).is_some_and(|node| insight::presence(view, node) == Presence::Up);
+    let is_up = |id: &&NodeId| view.node(**id).is_some_and(|node| diagnosis::presence(view, node) == Presence::Up);
     writer.skip(1).write("two majorities:", context.theme.style(Slot::Title));
     for (word, voters) in [("before", view.members.outgoing()), ("after", view.members.voters())] {
         let up = voters.iter().filter(is_up).count();

@@ -2,11 +2,11 @@
 //! flags. The runner does the rest of the admission.
 
 use super::{DrillRun, DrillsPanel, ListedDrill};
+use crate::diagnosis;
 use crate::drill::fault::StepFault;
 use crate::drill::file::Step;
 use crate::drill::progress::DrillProgress;
 use crate::drill::{Drill, is_covered, names};
-use crate::insight;
 use crate::model::impact::{self, Impact};
 use crate::model::{Access, Hosting, Operation, Pace, SessionMode, Supported, policy};
 use crate::tui::command;
@@ -72,7 +72,7 @@ pub(super) fn preview(state: &State, step: &Step) -> Vec<FaultPreview> {
                     impact: impact::estimate(view, &operation),
                     // Omit the predicted durations. They depend on the drill's load, which has not
                     // started yet.
-                    expected: insight::forecast(view, &operation).as_ref().map(insight::forecast_without_times),
+                    expected: diagnosis::forecast(view, &operation).as_ref().map(diagnosis::forecast_without_times),
                     unsupported: cannot,
                     operation: Some(operation),
                 }

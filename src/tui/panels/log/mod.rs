@@ -12,8 +12,8 @@ use ratatui::widgets::Widget;
 
 use self::blocks::{Blocks, Label};
 use super::{nodes, presentation};
+use crate::diagnosis::logs::{self, Cell, LogAnomaly, cell, find_anomalies};
 use crate::drill::verify::ledger;
-use crate::insight::logs::{self, Cell, LogAnomaly, cell, find_anomalies};
 use crate::model::{EntryContent, NodeView, RunState};
 use crate::raft::{Index, NodeId};
 use crate::tui::action::BrowseAction;

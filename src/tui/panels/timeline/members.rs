@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::{Lanes, Sample, Segment, node_of, position_us};
-use crate::insight::Kind;
+use crate::diagnosis::Kind;
 use crate::model::{Bound, ClusterEventKind, ClusterView, FaultKind, Incident, VerdictKind};
 use crate::raft::{EventKind, NodeId};
 use crate::tui::theme::Slot;

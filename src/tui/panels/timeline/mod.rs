@@ -12,7 +12,7 @@ use ratatui::layout::Constraint::{Fill, Length};
 use ratatui::layout::Rect;
 
 use super::events;
-use crate::insight;
+use crate::diagnosis;
 use crate::model::EarlierEvent;
 use crate::model::{ClusterEventKind, Hosting, TimelineSample, VerdictKind};
 use crate::raft::{EventKind, NodeId, Term};
@@ -327,7 +327,7 @@ impl Lanes<'_> {
     fn during(&self, cell: &Sample, from_us: i64, to_us: i64) -> Sample {
         let Some(moment) = cell.moment else { return cell.clone() };
         let [from, to] = [from_us, to_us].map(|us| ClusterTime::from_micros(us.max(0).cast_unsigned()));
-        let moment = insight::state_during(&self.state.view, moment, from, to);
+        let moment = diagnosis::state_during(&self.state.view, moment, from, to);
         Sample { moment: Some(moment), term: moment.term, leader: moment.leader }
     }
 

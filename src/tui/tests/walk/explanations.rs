@@ -2,11 +2,11 @@
 
 use super::claims::{Verdict, leads, number, parts, reaches_majority, require};
 use super::truth::Truth;
-use crate::insight;
+use crate::diagnosis;
 use crate::model::{ClusterView, RunState, VerdictKind};
 use crate::raft::{NodeId, Term};
 use crate::support::screen::Screen;
-use crate::tui::panels::diagnosis;
+use crate::tui::panels;
 use crate::util::time::ClusterDuration;
 
 /// The walk injects none of these.
@@ -14,7 +14,7 @@ const FOREIGN_CAUSES: [&str; 4] = ["slow disks", "packet loss", "raise the elect
 
 pub(super) fn check_why(screen: &Screen, truth: &Truth) -> Verdict {
     let view = &screen.state.view;
-    for line in diagnosis::lines(&screen.state, &screen.theme, 1_000) {
+    for line in panels::diagnosis::lines(&screen.state, &screen.theme, 1_000) {
         let line: String = line.iter().map(|span| span.content.as_ref()).collect();
         let text = line.split_once(' ').unwrap_or_default().1.trim();
         let holds = if text == "wait for an election" {
@@ -54,7 +54,7 @@ pub(super) fn check_timeline(view: &ClusterView, truth: &Truth) -> Verdict {
         require(phases.elect != Some(ClusterDuration::ZERO), || format!("the Timeline: writes stopped {phases}"))?;
     }
     let Some(sample) = view.history.current_sample else { return Ok(()) };
-    let now = insight::state_during(view, sample, view.now, view.now);
+    let now = diagnosis::state_during(view, sample, view.now, view.now);
     let claim = || format!("the Timeline: {now:?}");
     match (now.term, now.leader) {
         (Some(term), Some(leader)) => require(truth.leaders.get(&term) == Some(&leader), claim),

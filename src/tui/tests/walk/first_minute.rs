@@ -5,10 +5,10 @@ use std::sync::Arc;
 use ratatui::buffer::Buffer;
 
 use super::{Demo, has_converged};
+use crate::diagnosis::{Kind, diagnose, forecast};
 use crate::drill::scene::catalog;
 use crate::drill::scene::rehearsal::rehearse;
 use crate::engine::native::{self, Spec};
-use crate::insight::{Kind, diagnose, forecast};
 use crate::model::{ElectionRules, ExpectedWrites, Operation, Pace, Target, Topic};
 use crate::raft::NodeId;
 use crate::support::golden::assert_generated_file;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use raft_tui::diagnosis;
 use raft_tui::engine::attach;
 use raft_tui::engine::{ENGINES, EngineDescriptor, EngineOptions, consul, etcd, nats, nomad, vault};
-use raft_tui::insight;
 use raft_tui::recording::{Record, SessionRecorder};
 
 use super::agreement;
@@ -250,7 +250,7 @@ async fn vault_standbys_seen_only_by_peers_still_count_as_up_in_recording() {
     let row = Row::named("vault/balancer-only/healthy");
     let (session, _guard) = attach(row.engine.attach_spec(Replies::load(&row.name).unwrap().options())).await.unwrap();
     until_async("the peers to confirm both standbys", || {
-        insight::count_up(&session.latest()) == Some(3) && session.latest().running_count() == 1
+        diagnosis::count_up(&session.latest()) == Some(3) && session.latest().running_count() == 1
     })
     .await;
     let view = session.latest();
@@ -258,7 +258,7 @@ async fn vault_standbys_seen_only_by_peers_still_count_as_up_in_recording() {
     recorder.record(0, Record::View(Box::new((*view).clone())));
     let records = recorder.recording().blocks[0].records().unwrap();
     let Record::View(replayed) = &records[0].record else { panic!("{records:?}") };
-    assert_eq!((replayed.running_count(), insight::count_up(replayed)), (1, Some(3)));
+    assert_eq!((replayed.running_count(), diagnosis::count_up(replayed)), (1, Some(3)));
 }
 
 #[test]

@@ -1,0 +1,187 @@
+//! Detects members that hold different data or serve a second cluster. These problems take priority
+//! over all other advice.
+
+use std::collections::BTreeSet;
+
+use super::next_step::NextStep;
+use crate::diagnosis::evidence::Evidence;
+use crate::model::{AlarmKind, Cause, ClusterView, NodeView, Repair};
+use crate::raft::{Index, NodeId, Term, format_node_ids};
+
+/// Which cluster has more nodes says nothing about which has the data, so this names neither.
+pub(in crate::diagnosis) const SPLIT_STEP: &str = "if an endpoint is listed by mistake, take it out of --endpoints. Otherwise a server was bootstrapped, restored or \
+     forced into a cluster of its own: decide which cluster has the right data, and stop the servers of the others. Move \
+     their data directories aside, and join them to that cluster";
+
+const REPLACED_STEP: &str = "if the cluster was restored or recovered, quit and attach again, and restart its clients. \
+    Otherwise find out which cluster has your data before you stop any node";
+
+const REJOIN: &str = "keep their data directories. A host returns with its directory from the newer cluster, with the \
+    same restore if that lists it as a member, or else under a new id";
+
+impl Evidence<'_> {
+    pub(crate) fn lockout_step(&self) -> Option<NextStep> {
+        Some(NextStep::new(match self.view.session.lockout.as_ref()?.code {
+            crate::model::RefusalCode::OtherCluster => REPLACED_STEP,
+            _ => "put a token that the nodes accept into the token file of this console",
+        }))
+    }
+
+    pub(in crate::diagnosis) fn has_alarm(&self, node: NodeId, kind: &AlarmKind) -> bool {
+        self.view.has_alarm(node, kind)
+    }
+
+    pub(crate) fn has_diverged(&self, node: NodeId) -> bool {
+        self.has_alarm(node, &AlarmKind::Diverged { is_outlier: true })
+    }
+
+    /// Returns the last index and the commit index of a polled member whose log ends too early. That is
+    /// normal only while it copies a snapshot. Our own nodes halt or go into quarantine instead.
+    pub(crate) fn lost_entries(&self, node: &NodeView) -> Option<(Index, Index)> {
+        if node.vitals.polling.is_none() || !self.is_reporting(node) || self.is_copying_from_leader(node) {
+            return None;
+        }
+        let (last, commit) = (node.last?.index, node.commit?);
+        (last < commit).then_some((last, commit))
+    }
+
+    /// Whether a member now belongs to another cluster. Returns false if it is still in contact
+    /// with this cluster's leader. In that case the console just has the wrong address for it.
+    pub(crate) fn is_in_other_cluster(&self, node: NodeId) -> bool {
+        self.has_alarm(node, &AlarmKind::OtherCluster { is_member: true })
+            && self.silence(node).is_none_or(|silence| silence > self.max_election_timeout / 2)
+    }
+
+    /// Whether `node` may have formed its own cluster after its peers rejected its data directory.
+    pub(crate) fn has_formed_second_cluster(&self, node: &NodeView) -> bool {
+        let is_alone =
+            node.is_running() && node.status().is_some_and(|status| status.configuration.voters() == [node.id]);
+        self.has_alarm(node.id, &AlarmKind::DataDirectory) && (node.is_leader() || is_alone)
+    }
+
+    pub(super) fn integrity_step(&self) -> Option<NextStep> {
+        let second_cluster = || self.view.nodes.iter().find_map(|node| self.second_cluster_step(node));
+        self.superseded_step().or_else(second_cluster).or_else(|| self.data_step())
+    }
+
+    /// Returns the advice while members have given way to a successor of the session's cluster.
+    pub(crate) fn superseded_step(&self) -> Option<NextStep> {
+        let mut members = BTreeSet::new();
+        let mut successor = None;
+        for alarm in &self.view.alarms {
+            if let AlarmKind::Superseded { address } = &alarm.kind {
+                members.insert(alarm.node);
+                successor = Some(address);
+            }
+        }
+        let successor = successor?;
+        let members = format_node_ids(&members);
+        Some(NextStep::new(format!(
+            "if the newer cluster at {successor} is only a trial, delete the file `superseded` in the data directory \
+             of {members}, without a restart. Otherwise use that cluster: stop the old nodes {members}, and {REJOIN}"
+        )))
+    }
+
+    /// Returns the advice while nodes of the cluster that the session's has replaced still run.
+    pub(crate) fn predecessor_step(&self) -> Option<NextStep> {
+        let mut addresses = Vec::new();
+        for alarm in &self.view.alarms {
+            if let AlarmKind::Predecessor { address } = &alarm.kind {
+                addresses.push(address.as_str());
+            }
+        }
+        if addresses.is_empty() {
+            return None;
+        }
+        let addresses = addresses.join(", ");
+        Some(NextStep::new(format!(
+            "if this cluster is only a trial, delete the file `superseded` in the data directory of each old node, \
+             without a restart. Otherwise stop the old nodes at {addresses}, and {REJOIN}"
+        )))
+    }
+
+    /// Returns the advice while founders wait for others.
+    pub(crate) fn meeting_step(&self) -> Option<NextStep> {
+        let mut waiting = BTreeSet::new();
+        let mut awaited = BTreeSet::<NodeId>::new();
+        for alarm in &self.view.alarms {
+            if let AlarmKind::Meeting { absent } = &alarm.kind {
+                waiting.insert(alarm.node);
+                awaited.extend(absent);
+            }
+        }
+        if waiting.is_empty() {
+            return None;
+        }
+        let waiting = format_node_ids(&waiting);
+        // Starting over is only safe if no node that responds has ever taken part in anything.
+        if self.reporting().any(|node| node.term > Some(Term::ZERO)) {
+            return Some(NextStep::new(format!("check that {waiting} can reach the peer ports of the other members")));
+        }
+        let awaited = format_node_ids(&awaited);
+        Some(NextStep::new(format!(
+            "start {awaited}, and check that the founders reach each other's peer ports. If this cluster has run \
+             before, the data of {waiting} is missing: check the volumes and --data-dir. If it is new, and a founder is \
+             gone permanently, start over: stop {waiting}, move each data directory aside, and bootstrap again with that \
+             founder left out of --peers"
+        )))
+    }
+
+    pub(crate) fn second_cluster_step(&self, node: &NodeView) -> Option<NextStep> {
+        let id = node.id;
+        if self.is_in_other_cluster(id) {
+            let neutral = if self.reporting().next().is_none() { REPLACED_STEP } else { SPLIT_STEP };
+            return self.superseded_step().or_else(|| self.predecessor_step()).or_else(|| Some(NextStep::new(neutral)));
+        }
+        // Advise replacing the member only if there is a leader to do it. If a majority has lost
+        // its data, the advice is to recover the cluster instead.
+        if self.leader().is_some() && self.has_formed_second_cluster(node) {
+            return Some(NextStep::new(format!(
+                "stop {id} and keep its data directory, which may hold writes that it acknowledged in a second cluster. Then \
+                 follow \"A lost disk\" in docs/operating/backup.md"
+            )));
+        }
+        None
+    }
+
+    /// Returns the advice while members hold different data.
+    pub(crate) fn data_step(&self) -> Option<NextStep> {
+        self.view.data_alarm()?;
+        let absent: Vec<_> =
+            self.view.nodes.iter().filter(|node| !self.is_reporting(node)).map(|node| node.id).collect();
+        // Use the divergence check, not the CORRUPT alarm, to find the damaged members. The leader
+        // raises that alarm, and a damaged leader may blame an intact member.
+        let diverged: Vec<_> =
+            self.view.nodes.iter().map(|node| node.id).filter(|node| self.has_diverged(*node)).collect();
+        let replacement = |node| {
+            let step = self.procedure(Repair::Fix(Cause::MissingData), node);
+            step.map_or_else(|| "replace it with a new member".to_owned(), |step| step.text)
+        };
+        let text = match (&diverged[..], &absent[..]) {
+            ([], []) => "remove no member until you know which data is right. If all differ, restore every member \
+                         from one backup, as \"Restore a backup\" in the guide describes. To find out"
+                .to_owned(),
+            ([], [first, ..]) => format!(
+                "if you stopped {first} for damaged data, {}. Otherwise start all members, and remove no member until \
+                 you know which data is right. To find out",
+                replacement(*first)
+            ),
+            ([first, ..], _) => format!(
+                "send no clients to {}. Stop {first}, back up its data directory, {}. To confirm the difference first",
+                format_node_ids(&diverged),
+                replacement(*first)
+            ),
+        };
+        let compare = self
+            .reporting()
+            .find(|node| !node.is_learner)
+            .and_then(|node| self.procedure(Repair::CompareData, node.id));
+        Some(compare.unwrap_or_else(|| NextStep::new("compare the data of all members")).after(&format!("{text}, ")))
+    }
+}
+
+/// Whether the console polls an endpoint that is not a member of the cluster. Such an endpoint may
+/// belong to another cluster.
+pub(crate) fn endpoints_disagree(view: &ClusterView) -> bool {
+    view.is_polled() && view.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OtherCluster { is_member: false })
+}

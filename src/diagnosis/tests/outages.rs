@@ -1,0 +1,113 @@
+//! Tests of outages and stopped leaders that an attached console sees only in part.
+
+use std::time::Duration;
+
+use crate::diagnosis::{HistoryTracker, count_up, diagnose};
+use crate::model::{Backlog, ClusterView, ConnectFailure, Polling, RunState, Topic};
+use crate::raft::{NodeId, Role, Term};
+use crate::support::views::attached;
+use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
+
+/// Returns five polled members that all name `leader`.
+pub(super) fn polled(now: ClusterTime, leader: u64, term: u64) -> ClusterView {
+    let mut view = ClusterView { now, real_now: RealTime::from_micros(now.as_micros()), ..attached() };
+    for node in &mut view.nodes {
+        node.role = Some(if node.id.0 == leader { Role::Leader } else { Role::Follower });
+        node.leader = Some(NodeId(leader));
+        node.term = Some(Term(term));
+        node.followers = None;
+        node.connection.as_mut().unwrap().age = Some(Duration::ZERO);
+        node.vitals.since_leader = Some(ClusterDuration::ZERO);
+        node.vitals.polling = Some(Polling {
+            started_unix_ms: None,
+            interval: Duration::from_millis(500),
+            is_warm: true,
+            counters_age: None,
+            sources: Vec::new(),
+            uptime: None,
+            warning: None,
+            is_about_setting: false,
+            has_had_slow_syncs: false,
+        });
+    }
+    view
+}
+
+pub(super) fn with_n3_refusing(mut view: ClusterView, lasted: Duration) -> ClusterView {
+    let since = view.real_now.saturating_sub(lasted);
+    view.nodes[2].run_state = RunState::Unreachable { since, reason: "connection refused".into() };
+    view.nodes[2].connection.as_mut().unwrap().failure = Some(ConnectFailure::Refused);
+    view
+}
+
+/// Answers `why outage` for a poll that follows one at 10 s in which n3 led.
+fn why_outage(mut view: ClusterView) -> String {
+    let mut history = HistoryTracker::default();
+    history.record_view(&mut polled(ClusterTime::from_secs(10), 3, 7));
+    history.record_view(&mut view);
+    diagnose(&view, None).about(&view, Topic::Outage).message()
+}
+
+#[test]
+fn failover_between_two_polls_is_an_outage() {
+    assert_eq!(
+        why_outage(with_n3_refusing(polled(ClusterTime::from_millis(10_500), 1, 8), Duration::ZERO)),
+        "writes stopped 500ms: the leader was lost: n3 does not respond (connection refused)"
+    );
+}
+
+#[test]
+fn transfer_between_two_polls_is_no_outage() {
+    assert!(why_outage(polled(ClusterTime::from_millis(10_500), 1, 8)).starts_with("writes were not interrupted"));
+}
+
+#[test]
+fn leader_that_refuses_connections_is_up_only_if_it_outlasts_an_election_timeout() {
+    let up = |lasted| count_up(&with_n3_refusing(polled(ClusterTime::from_secs(10), 3, 7), lasted));
+    assert_eq!([up(Duration::from_millis(100)), up(Duration::from_secs(5))], [Some(4), Some(5)]);
+}
+
+#[test]
+fn outage_first_seen_after_the_election_begins_when_the_leader_was_lost() {
+    let streamed = |now: ClusterTime, leader, term| {
+        let lost = Duration::from_micros(now.as_micros() - 10_000_000);
+        let mut view = with_n3_refusing(polled(now, leader, term), lost);
+        for node in &mut view.nodes {
+            node.vitals.polling = None;
+        }
+        view.nodes[2].connection.as_mut().unwrap().age = Some(lost);
+        view
+    };
+    let mut elected = streamed(ClusterTime::from_millis(10_250), 1, 8);
+    elected.nodes[0].vitals.backlog = Backlog::Waiting(ClusterDuration::from_millis(10));
+    let commit = elected.nodes[0].commit.unwrap();
+    let report = elected.nodes[0].native.as_mut().unwrap();
+    let run = report.status.terms.last_mut().unwrap();
+    (run.term, run.first.0) = (Term(8), commit.0 + 1);
+    let mut history = HistoryTracker::default();
+    history.record_view(&mut polled(ClusterTime::from_secs(10), 3, 7));
+    history.record_view(&mut streamed(ClusterTime::from_millis(10_200), 3, 7));
+    history.record_view(&mut elected);
+    let outage = elected.history.ongoing_outage().unwrap();
+    assert_eq!(outage.began, ClusterTime::from_secs(10));
+    assert_eq!(
+        crate::diagnosis::outage_cause(&elected.history, outage).to_string(),
+        "the leader was lost: n3 does not respond (connection refused)"
+    );
+}
+
+#[test]
+fn slow_failover_is_not_blamed_on_the_followers_of_the_dead_leader() {
+    let mut view = with_n3_refusing(
+        ClusterView { now: ClusterTime::from_millis(10_800), real_now: RealTime::from_millis(10_800), ..attached() },
+        Duration::from_millis(800),
+    );
+    for node in &mut view.nodes {
+        node.connection.as_mut().unwrap().age =
+            Some(if node.id.0 == 3 { Duration::from_millis(800) } else { Duration::ZERO });
+        node.vitals.since_leader =
+            Some(if node.id.0 == 3 { ClusterDuration::ZERO } else { ClusterDuration::from_millis(800) });
+    }
+    let why = why_outage(view);
+    assert!(why.contains("the leader was lost: n3 does not respond"), "{why}");
+}
