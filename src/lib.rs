@@ -94,7 +94,7 @@ mod support;
 #[cfg(test)]
 extern crate self as raft_tui;
 
-mod embed;
+mod api;
 #[cfg(doctest)]
 #[doc = include_str!("../docs/guide/library.md")]
 struct LibraryGuide;
@@ -111,7 +111,7 @@ pub mod tui;
 #[doc(hidden)]
 pub mod cli;
 
-pub use embed::{
+pub use api::{
     Applied, Client, ClientBuilder, Cluster, ClusterAdmin, ClusterBuilder, ConnectError, ErrorKind, Failure, NodeError,
     Notification, NotificationKind, Notifications, OperationError, ReadError, Server, ServerBuilder, ServerHandle,
     ServerStatus, SubmitError,

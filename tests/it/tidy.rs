@@ -24,7 +24,7 @@ const MAY_IMPORT: &[(&str, &str)] = &[
     ("logs", "model diagnosis"),
     ("session", "raft machine storage transport safety node model diagnosis"),
     ("engine", "raft machine storage transport safety node model server sim session"),
-    ("embed", "raft machine storage transport node model server session engine"),
+    ("api", "raft machine storage transport node model server session engine"),
     ("drill", "raft machine transport safety model diagnosis recording session"),
     ("tui", "raft model diagnosis recording session drill"),
     (
@@ -103,7 +103,7 @@ const IMPURE: &[&str] = &[
 
 /// The paths that may use the key-value store directly. All other code must use `CommandSet`.
 const KV_STORE_USERS: &[&str] = &[
-    "embed/kind.rs",
+    "api/kind.rs",
     "engine/nats/api.rs",
     "machine/",
     // This file translates key-value commands into etcd requests.
