@@ -13,7 +13,7 @@ pub(crate) mod group_trends;
 mod history;
 mod incidents;
 
-pub mod logs;
+pub mod entries;
 mod lost_elections;
 mod maintenance;
 mod member_changes;

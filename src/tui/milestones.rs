@@ -1,7 +1,7 @@
 //! Selects and phrases milestones, the events that the dashboard shows by default. Each fault
 //! produces one line.
 
-use crate::diagnosis::{logs, paper_rules};
+use crate::diagnosis::{entries, paper_rules};
 use crate::model::narrate::{self, Severity};
 use crate::model::{
     Answer, ClusterEvent, ClusterEventKind, ClusterView, Hosting, LogEntry, Operation, SimulationOperation, impact,
@@ -62,7 +62,7 @@ fn describe_node_event(view: &ClusterView, node: NodeId, event: &Event, dropped:
                 (None, more) => format!("{} entries", more + 1),
             };
             // The text is about this entry, because a client may still send its command again.
-            let fate = match dropped.and_then(|entry| logs::repeated_as(view, entry)) {
+            let fate = match dropped.and_then(|entry| entries::repeated_as(view, entry)) {
                 Some(index) if from == to => format!("the same command is now entry {index}"),
                 Some(index) => format!("the first command is now entry {index}"),
                 None if view.load.is_some() => "never committed; the clients retry".to_owned(),

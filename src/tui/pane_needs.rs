@@ -6,7 +6,7 @@
 use super::layout::BOXED;
 use super::panels::{groups, problem};
 use super::state::State;
-use crate::diagnosis::logs::find_anomalies;
+use crate::diagnosis::entries::find_anomalies;
 use crate::model::ClusterView;
 use crate::util::time::{ClusterDuration, ClusterTime};
 

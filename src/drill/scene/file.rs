@@ -8,7 +8,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use super::aliases::Aliases;
-use crate::diagnosis::logs::Cell;
+use crate::diagnosis::entries::Cell;
 use crate::drill::spec::condition::{ConditionError, DrillCondition, Subject, TimeQualifier};
 use crate::drill::spec::file::{DrillFileError, ParseResult, error_at};
 use crate::drill::spec::names;

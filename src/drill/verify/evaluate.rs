@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::ledger::ClientMetrics;
-use crate::diagnosis::logs::{Cell, cell};
+use crate::diagnosis::entries::{Cell, cell};
 use crate::diagnosis::{self, NodeProblem, Presence};
 use crate::drill::spec::condition::{DrillCondition, Metric, MetricUnit, Operand, Subject};
 use crate::drill::spec::probe::ProbeName;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use super::page::{label, labeled};
 use crate::diagnosis;
-use crate::diagnosis::logs::{Cell, cell};
+use crate::diagnosis::entries::{Cell, cell};
 use crate::model::{EntryContent, Topic};
 use crate::raft::{Index, NodeId, format_node_ids};
 use crate::tui::layout;

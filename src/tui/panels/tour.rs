@@ -6,7 +6,7 @@
 use ratatui::buffer::Buffer;
 
 use super::diagram::placement;
-use crate::diagnosis::logs;
+use crate::diagnosis::entries;
 use crate::model::{ClusterView, Hosting, NodeView, Operation};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
@@ -54,7 +54,7 @@ impl Tour {
 
     /// Returns the next step, if the cluster shows that this one is done.
     pub(crate) fn next(&self, view: &ClusterView) -> Option<Self> {
-        let is_settled = view.leader().is_some() && logs::find_anomalies(view).is_empty();
+        let is_settled = view.leader().is_some() && entries::find_anomalies(view).is_empty();
         let successor = view
             .leader()
             .filter(|now| Some(now.id) != self.leader && now.commit.and_then(|it| now.term_at(it)) == now.term);
@@ -70,7 +70,7 @@ impl Tour {
             TourStep::Partition if successor.is_some() => Some(Self::at(TourStep::Partition, view)),
             TourStep::MinorityWrite if view.links.is_empty() => Some(Self::at(TourStep::Partition, view)),
             TourStep::MinorityWrite if successor.is_some() => {
-                let lost = logs::conflicting_write(view).map(|write| write.value);
+                let lost = entries::conflicting_write(view).map(|write| write.value);
                 Some(Self { lost, ..keep(TourStep::Heal) })
             }
             TourStep::Heal if view.links.is_empty() && (is_settled || view.load.is_some()) => Some(keep(TourStep::End)),

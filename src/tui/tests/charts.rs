@@ -96,7 +96,7 @@ fn logs_appear_while_they_are_short_or_conflict_and_on_their_key() {
     }
     let mut conflict = views::partitioned();
     conflict.session.hosting = crate::model::Hosting::Attached;
-    assert!(crate::diagnosis::logs::find_anomalies(&conflict).iter().any(|anomaly| anomaly.is_conflict));
+    assert!(crate::diagnosis::entries::find_anomalies(&conflict).iter().any(|anomaly| anomaly.is_conflict));
     assert!(!Screen::new(120, 50, conflict).state.areas().log.is_empty());
 }
 

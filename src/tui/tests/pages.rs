@@ -1,7 +1,7 @@
 //! Tests of the detail pages, the help and the log pane.
 
 use super::snapshot;
-use crate::diagnosis::logs::{Cell, cell};
+use crate::diagnosis::entries::{Cell, cell};
 use crate::model::cluster_view::LinkState;
 use crate::model::{Answer, ClusterView, LinkRule, Links, Observation, RunState};
 use crate::node::ClientOutcome;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::lanes::{self, WriteSpan};
-use crate::diagnosis::{self, logs};
+use crate::diagnosis::{self, entries};
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, NodeView};
 use crate::raft::{Index, MessageKind, NodeId};
@@ -150,13 +150,14 @@ fn node_frame(view: &ClusterView, node: &NodeView) -> NodeFrame {
 fn log_rows(view: &ClusterView, strings: &mut StringTable) -> (Vec<u64>, Vec<usize>) {
     let end = view.nodes.iter().filter_map(NodeView::status).map(|status| status.last.index.0).max().unwrap_or(0);
     let first = end.saturating_sub(VISIBLE_ENTRIES) + 1;
-    let conflict = logs::find_anomalies(view).into_iter().find(|item| item.is_conflict && item.from < first);
+    let conflict = entries::find_anomalies(view).into_iter().find(|item| item.is_conflict && item.from < first);
     let indexes: Vec<_> = conflict.map(|item| item.from).into_iter().chain(first..=end).collect();
     let leader = view.leader();
-    let shows_values = logs::shows_values(view);
+    let shows_values = entries::shows_values(view);
     let row = |node| {
-        let cell =
-            |index| logs::cell(node, leader, index).marked(logs::label(view, node, index).filter(|_| shows_values));
+        let cell = |index| {
+            entries::cell(node, leader, index).marked(entries::label(view, node, index).filter(|_| shows_values))
+        };
         strings
             .intern(indexes.iter().map(|index| cell(Index(*index)).unwrap_or_default()).collect::<Vec<_>>().join("\t"))
     };

@@ -16,7 +16,7 @@ use ratatui::widgets::Widget;
 
 use self::placement::{Placement, RingOrder};
 use super::presentation::active_show;
-use crate::diagnosis::logs::{self, ConflictingWrite};
+use crate::diagnosis::entries::{self, ConflictingWrite};
 use crate::diagnosis::{self, Presence, Reason, paper_rules};
 use crate::model::{ClusterView, NodeView};
 use crate::raft::event::ProgressMode;
@@ -181,8 +181,8 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
         view.are_connected(id, voter)
             && view.node(voter).is_some_and(|node| node.is_running() && node.term <= leader.term)
     });
-    let conflict = logs::find_anomalies(view).into_iter().find(|one| one.is_conflict);
-    Some(if let Some(write) = logs::conflicting_write(view).filter(|_| logs::shows_values(view)) {
+    let conflict = entries::find_anomalies(view).into_iter().find(|one| one.is_conflict);
+    Some(if let Some(write) = entries::conflicting_write(view).filter(|_| entries::shows_values(view)) {
         describe_conflict(&write, id)
     } else if view.nodes.iter().any(|node| node.is_running() && node.term > leader.term) && !has_majority {
         format!("{id} still acts as leader, but a newer term has begun without it.")

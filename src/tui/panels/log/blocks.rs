@@ -6,7 +6,7 @@
 
 use ratatui::style::{Modifier, Style};
 
-use crate::diagnosis::logs::Cell;
+use crate::diagnosis::entries::Cell;
 use crate::raft::Index;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;

@@ -12,7 +12,7 @@ use ratatui::widgets::Widget;
 
 use self::blocks::{Blocks, Label};
 use super::{nodes, presentation};
-use crate::diagnosis::logs::{self, Cell, LogAnomaly, cell, find_anomalies};
+use crate::diagnosis::entries::{self, Cell, LogAnomaly, cell, find_anomalies};
 use crate::drill::verify::ledger;
 use crate::model::{EntryContent, NodeView, RunState};
 use crate::raft::{Index, NodeId};
@@ -104,14 +104,14 @@ fn block_label(state: &State, node: &NodeView, index: Index) -> Label {
     let is_from_drill = |text: &str| text.split(' ').nth(1).is_some_and(|key| key.starts_with(ledger::PREFIX));
     let label = match node.content_at(index) {
         None => None,
-        Some(EntryContent::Command { text, .. }) if !is_from_drill(text) => logs::label(view, node, index),
+        Some(EntryContent::Command { text, .. }) if !is_from_drill(text) => entries::label(view, node, index),
         Some(_) if !is_detailed => return Label::Internal,
         Some(EntryContent::Elected) => {
-            let leader = node.term_at(index).and_then(|term| logs::leader_of(view, term));
+            let leader = node.term_at(index).and_then(|term| entries::leader_of(view, term));
             Some(leader.map_or_else(|| "*".into(), |id| format!("*{id}")))
         }
         Some(EntryContent::NewClient | EntryContent::Command { .. }) => Some("*".into()),
-        Some(_) => logs::label(view, node, index),
+        Some(_) => entries::label(view, node, index),
     };
     label.map_or(Label::Unknown, Label::Value)
 }
@@ -139,7 +139,7 @@ fn fit_columns_with(
     let view = &state.view;
     let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(0);
     let narrowest = Label::TermOnly.width(term).max(digits(layout::log_end(state)).min(4));
-    let shows_values = logs::shows_values(view);
+    let shows_values = entries::shows_values(view);
     let mut columns = Vec::new();
     for index in indexes {
         let shows_value = keeps_value(index);
@@ -197,7 +197,7 @@ fn has_entry(columns: &[LogColumn], index: u64) -> bool {
 fn described_conflict(state: &State) -> Option<u64> {
     let view = &state.view;
     let first = find_anomalies(view).into_iter().find(|one| one.is_conflict)?;
-    let write = logs::conflicting_write(view).filter(|_| logs::shows_values(view));
+    let write = entries::conflicting_write(view).filter(|_| entries::shows_values(view));
     let index = write.map_or(first.from, |write| write.index.0);
     (index <= layout::log_end(state)).then_some(index)
 }
@@ -383,7 +383,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
         columns: visible_columns(state, areas.log_cells_width(state)),
         label: areas.log_label_width(state),
         standouts: find_anomalies(&state.view),
-        shows_values: logs::shows_values(&state.view),
+        shows_values: entries::shows_values(&state.view),
         selected: focused.then(|| selected_entry(state)).flatten(),
     };
     let has_footer = state.layout.is_zoomed() && state.view.nodes.len() + 1 < usize::from(inner.height);
@@ -403,7 +403,7 @@ pub(crate) fn legend(state: &State, theme: &Theme, available: u16) -> Vec<Span> 
         parts.push(words(&format!("{} follows the end", state.keymap.key_of(BrowseAction::Follow))));
     }
     let blocks = Blocks::new(state, theme);
-    let shows_values = logs::shows_values(view);
+    let shows_values = entries::shows_values(view);
     if blocks.are_filled {
         let term = view.nodes.iter().filter_map(|node| node.last).map(|last| last.term.0).max().unwrap_or(1);
         let sample = |cell, label: Label| blocks.entry(cell, &label, label.width(term));
@@ -631,7 +631,7 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
         let committed_at = state.entry_history.committed_at(index).map(clock).unwrap_or_default();
         let content = context.leader.and_then(|leader| match leader.content_at(index)? {
             EntryContent::Command { text, .. } => Some(text.clone()),
-            _ => logs::label(context.view, leader, index),
+            _ => entries::label(context.view, leader, index),
         });
         let description = match state.entry_history.command(index).map(|(command, _)| command).or(content.as_deref()) {
             Some(command) => span(command.to_owned(), theme.style(Slot::Text)),
