@@ -5,6 +5,11 @@
 //!
 //! A drill never passes unless its faults were verified. It has no more access than its session,
 //! and faults injected through the session end with it even if the runner dies.
+//!
+//! Drills share their load generator (`workload.rs`) with `raft-tui load`, and their evaluator of
+//! conditions (`verify/evaluate.rs`) with scenes. One document tree (`report/document.rs`) renders
+//! as text, Markdown or HTML. Hooks belong to drills, so an engine needs no fault injector for
+//! them.
 
 pub mod hooks;
 pub mod report;

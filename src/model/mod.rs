@@ -1,8 +1,70 @@
-//! The engine-independent data types shared by nodes and the console. This module does no I/O.
+//! The engine-independent types shared by nodes and the console, with the grammar of operations and
+//! the rules for their permissions and impact. This module does no I/O.
 //!
 //! An operator sends an [`Operation`] and receives one [`Answer`]. The cluster publishes its
 //! complete state as a [`ClusterView`], up to about twenty times per second, and each change as a
 //! [`ClusterEvent`]. Views contain only observed state, and unknown values are `None`.
+//!
+//! # Terms in the source
+//!
+//! The source uses the words of the Raft paper and thesis, of `docs/reference/glossary.md`, and of
+//! this table.
+//!
+//! | word | meaning | not called |
+//! | --- | --- | --- |
+//! | node | one member of a cluster, with its Raft core, storage and state machine. The library's `Server` runs one. | replica, peer |
+//! | peer | another node, from the point of view of a given node | |
+//! | cluster | the nodes that replicate one log | group |
+//! | run state | the state of a node's process: starting, running, paused, sealed, crashed, halted or unreachable | status |
+//! | incarnation | one run of a node from start to exit, identified by its epoch and boot id | |
+//! | role | follower, pre-candidate, candidate, leader | state |
+//! | batch | consecutive entries in memory, shared by the log, messages, storage and state machine | chunk (part of a snapshot) |
+//! | command set | the text syntax of a state machine's commands, queries and replies | grammar (the syntax of operations) |
+//! | chain | a fingerprint of the log up to an entry | hash |
+//! | safety panel | the console's view of each Raft safety property in a running cluster: `ok`, `VIOLATED` or `unknown` | |
+//! | round | a broadcast of heartbeats, numbered by the leader, that confirms reads | |
+//! | probe | a packet that a node sends to each peer once per second to measure the link; not a Raft message. A drill's probe is its test client, and a health probe is Kubernetes's. | ping |
+//! | event | something that happened in a node | log line |
+//! | message | a Raft RPC | event |
+//! | segment | entries that were written together under one database key | batch (in memory) |
+//! | evicted | an entry that is on disk and no longer in memory | compacted (removed from both) |
+//! | vote file | the file `fence`, which records a store's owner and vote | |
+//! | high-water mark | how much of the log a node has acknowledged, recorded in the file `mark` | |
+//! | clock rate | the ratio of one node's time to cluster time | pace |
+//! | tick | 10 ms of cluster time | |
+//! | launcher | the component that connects a hub to its nodes, and may start, kill and pause them | supervisor (manages child processes for a launcher) |
+//! | cluster view | the merged states of all nodes, as shown by a session | diagram |
+//! | lease | a fault on a node that has an expiration time | |
+//! | proof | measurements from the nodes that show a fault was active | |
+//! | impact | the loss of the leader or the majority that an operation would cause | danger |
+//!
+//! # From a reading to a finding
+//!
+//! Suppose that the disk of the etcd member m2 becomes slow.
+//!
+//! 1. A poll takes a **reading**, one number from one reply: the total time of m2's syncs. The
+//!    *signal history* keeps readings, also between runs.
+//! 2. A **signal** is a row of the engine's table that tests readings: "a backend commit takes 250
+//!    ms".
+//! 3. A failed row raises an **alarm** on m2, with the **cause** `SlowCommits`. Native nodes raise
+//!    their alarms themselves.
+//! 4. The **evidence** is the cluster view with its alarms and the members' **vitals**, such as
+//!    their sync times. The rules conclude from it that m2 has a *node problem*.
+//! 5. That becomes a **finding** of the kind `slow-disk`, with a next step. Every output prints
+//!    from the list of findings.
+//!
+//! Five enums say what is wrong. Their names are stored or promised, so they stay apart.
+//!
+//! | enum | answers |
+//! | --- | --- |
+//! | `Cause` | What did an engine's replies or signals show on one member? |
+//! | `AlarmKind` | Which alarm is raised? It is part of the control protocol, and may hold a `Cause`. |
+//! | `NodeProblem` | Why can this node not replicate, vote or serve, all evidence considered? |
+//! | `Reason` | What does `why` answer about a cluster, node, link or entry? It may hold node problems. |
+//! | `Kind` | Under which name and rank is the finding printed? This is `kind` in JSON. |
+//!
+//! A **figure** is a measurement that is only displayed, a **survey** reads all groups or members
+//! once, and a **complaint** is a warning or error in a log, with its repeats.
 
 pub mod address;
 mod alarm;

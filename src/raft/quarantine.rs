@@ -2,13 +2,70 @@
 //!
 //! The proof of Leader Completeness (§5.4.3) assumes that voters keep the entries they have
 //! acknowledged. A node that may have lost entries is therefore quarantined: it does not campaign,
-//! and its log does not count towards a commit. It votes only if it knows exactly where its log
-//! ended, and only for candidates that it would have voted for with the complete log. The
-//! quarantine ends once a leader has restored every entry that was committed with this node's help.
-//! See `docs/internals/quarantine.md` for the safety argument.
+//! and its log does not count towards a commit, but it still receives entries. Without a leader, it
+//! sends pre-votes only to learn whether it was removed. If it could never vote, one flipped bit
+//! would stop a two-node cluster permanently. `storage/verify.rs` detects the loss.
 //!
-//! A node is also quarantined if an entry is corrupted in memory. The copy on disk is intact, so
-//! nothing is truncated, and the leader resends the entry.
+//! # Rules
+//!
+//! The *mark* (`storage/mark.rs`) records the last acknowledged log position, **M**. M is *exact*
+//! if no update to the mark can have been lost: the node last shut down cleanly with a trusted log,
+//! or the machine has not rebooted since the mark was written. Both slots of the mark must also be
+//! readable, because the damaged one could be the newer. Positions are compared by term, then by
+//! index.
+//!
+//! 1. **Voting.** With an exact M, the node votes only for a candidate whose last entry is at or
+//!    above both M and the end of its own log. Without an exact M, it does not vote.
+//! 2. **Leaving quarantine.** The log must be durable up to either an entry at or above M that the
+//!    current leader confirmed, or an entry of the leader's term that the leader committed after
+//!    noticing the restart. The second condition does not need M, but cannot be met with only two
+//!    voters.
+//!
+//! # Safety argument
+//!
+//! Compare the node with a twin that lost nothing, whose log **L** ends at M. Let the twin miss
+//! every AppendEntries during the quarantine, which Raft permits. Both have the same term and vote,
+//! because those are stored in the fence file.
+//!
+//! - **Votes.** The twin may vote for any candidate at or above M. The node's condition is at least
+//!   as strict.
+//! - **Acknowledgments.** Those sent in quarantine do not count, so the twin need not have sent
+//!   them.
+//! - **Final log.** Let **R** be the node's log up to the confirmed entry, and send all of R to the
+//!   twin. If L conflicts with R, the twin truncates L and has R. If L is a prefix of R, it also
+//!   has R. Otherwise R ends below M, and the quarantine continues. So a node that leaves
+//!   quarantine is identical to its twin.
+//! - **Interrupted truncation.** After a crash between lowering the mark and truncating the log, M
+//!   precedes the entries to be removed. They conflict with a newer leader's log, so they were
+//!   never committed, and the twin could have removed them too.
+//! - **A second loss.** Once the log passes M, the mark is advanced and synced before any
+//!   acknowledgment. M therefore covers everything acknowledged before the store records the end of
+//!   the quarantine.
+//!
+//! # Special cases
+//!
+//! **Rolled-back directory.** The leader notifies a follower that has fewer entries than it
+//! acknowledged, even one that is already in quarantine. A mark below those entries is not exact.
+//! The follower records this in its fence before it replies, so that it survives a restart.
+//!
+//! **Single voter.** A node whose damaged log lists no other voter waits for a leader if it has
+//! ever had a peer. Otherwise it exits.
+//!
+//! **Directories that 0.1.1 quarantined by mistake.** The node restores entries from the renamed
+//! database if its current log is a prefix of the old one and the result reaches M. It then has its
+//! twin's log. M need not be exact, because the old log would have been trusted against the same M.
+//!
+//! **Memory corruption.** A node that finds a corrupted entry in memory asks the leader to resend
+//! the log from that entry. Until then it does not vote, or apply that entry or later ones. It
+//! leaves its disk intact, because a crash after truncating would hide the loss. If the leader has
+//! compacted the entry, only its fingerprint can be repaired. If that is not enough, a restart
+//! reloads the entry from disk.
+//!
+//! # Tests
+//!
+//! The tests in row T-13 of `tests/known-bugs.md`, the random walks in `raft/tests/random.rs` and
+//! `raft-tui sim` cover the rules, including the mutants Q01 to Q06. `storage/tests/simulator.rs`
+//! tests the mark under power failures, torn pages and bit flips, and detects the mutant F07.
 
 use super::entry::Entry;
 use super::event::EventKind;

@@ -11,6 +11,13 @@
 //!
 //! A snapshot never replaces committed entries with older state, and is acknowledged only once it
 //! is durable and installed. No entries are applied during an installation.
+//!
+//! A chunk has up to 256 KiB. The leader keeps as much in flight as the link carries without
+//! delaying heartbeats, up to 8 MiB. Each chunk has its own `stream` number, which the reply echoes
+//! with `next_offset`, the number of bytes written (but not synced). An offset before the
+//! acknowledged chunk means that an earlier chunk was lost. The leader then resumes there, one
+//! chunk at a time until it gets a reply. It starts a transfer the same way, since the follower may
+//! have partial data.
 
 use std::collections::VecDeque;
 

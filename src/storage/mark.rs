@@ -11,7 +11,7 @@
 //! between syncs, so the other slot is always durable.
 //!
 //! A node that has lost part of its log may vote only if it knows exactly how much it had
-//! acknowledged (see `docs/internals/quarantine.md`). The file therefore includes the OS boot ID:
+//! acknowledged (see `raft/quarantine.rs`). The file therefore includes the OS boot ID:
 //! if the OS has not rebooted, no write was lost and the recorded position is exact. That finding
 //! is then stored as well, so that it survives any number of restarts during quarantine.
 //!

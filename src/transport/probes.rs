@@ -11,6 +11,12 @@
 //! Probes pass through the fault rules like messages, but never reach the Raft core, so they do not
 //! reset election timers or confirm a leader. The state per peer has a fixed size, and probes from
 //! an earlier run of a node are ignored.
+//!
+//! A probe has a sequence number, the sender's clock, how many of the peer's last 32 probes
+//! arrived, and the age of the latest. The clock offset is exact to within half a round trip. An
+//! idle node sends its probe together with a heartbeat or a reply, and `raft-tui sim` sends none. A
+//! fault that targets one message type spares probes. A real one-way failure appears in both
+//! directions, because TCP needs both, whereas an injected cut does not.
 
 use std::collections::VecDeque;
 

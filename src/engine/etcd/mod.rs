@@ -1,4 +1,22 @@
-//! The etcd engine. Watching uses only the read-only calls listed in `docs/internals/polling.md`.
+//! The etcd engine. Watching uses only these read-only calls:
+//!
+//! | call | interval | provides |
+//! | --- | --- | --- |
+//! | `GET /debug/vars` | 0.5 s; 10 s on a follower while `Status` shows it keeping up with the same leader | role, term, leader, commit index, the leader's view of its followers |
+//! | gRPC `Status` | 0.5 s; twice under writes | version, database size, alarms, revision |
+//! | gRPC `MemberList` | 5 s | names, addresses, learners |
+//! | `GET /metrics` | 5 s; more often during a fault, and for six election timeouts after the console starts or a role changes | bytes per peer, sync times, the quota |
+//! | `GET /ping`, which does not exist | 1 s; more often in the first 2 s and during a suspicion | whether the process responds promptly |
+//! | `GET /health` | the same | whether a linearizable read through the member succeeds |
+//! | a TLS handshake or `GET /members` on the peer port | 10 min; 10 s during a fault; never with `--no-discover` | the peer certificate |
+//!
+//! `/health` is not called on etcd 3.4 or with `--enable-v2`, where it writes to the log;
+//! `/metrics` is then read every 2 s. Alarms are never listed through their own call, which also
+//! writes to the log. A session that injects faults reads roles every 125 ms and `/metrics` every
+//! 0.5 s.
+//!
+//! etcd logs each login with a password, so a console logs in once, and again when its token is
+//! rejected or a member is slow to accept it.
 
 mod api;
 pub mod bolt;

@@ -3,6 +3,10 @@
 //!
 //! A cluster has one Raft group for its metadata, and one for each replicated stream and consumer.
 //! A session follows one group, and [`groups`] reads all of them.
+//!
+//! The dashboard reads the open group every second, and all groups every 10 s, or less often if
+//! that takes over 2 s. It calls `/healthz` every 30 s. Every twelfth survey reads the limits of
+//! accounts and streams, and so does each one while a limit is reached.
 
 mod api;
 mod client;

@@ -2,6 +2,12 @@
 //! API.
 //!
 //! Every server is asked for its own state. Autopilot is used only for servers that do not respond.
+//!
+//! Every 3 s, each server gets a read that it passes on to the leader, and that needs no token:
+//! `/v1/status/leader` on Nomad, and `/v1/catalog/node/raft-tui?consistent` on Consul. It fails
+//! with any status but 2xx or after 1.5 s, and is a finding once it has failed for 2 s more. A
+//! denial, or Vault's rate limit, may concern only this console, so it is listed as a missing call
+//! instead.
 
 mod agent;
 mod autopilot;

@@ -3,6 +3,33 @@
 //! An engine only lists its [`Source`]s and parses their replies. Each source has its own task, so
 //! a hung call does not delay the others. The [`track`] module derives ages, rates and events in
 //! the same way for all engines.
+//!
+//! A member that is down gets one connection attempt every 1.5 s, and its other calls resume when
+//! that succeeds. Sessions that inject faults keep polling at full rate.
+//!
+//! # Writing a source
+//!
+//! A source is one API call to one member, and each poll returns a `SourceReading`, whose fields
+//! `reading.rs` documents. At least one source must have `SourceRole::Position`, and fill in
+//! `member` and `position`. With `position.commit` but no `position.last`, an idle cluster has
+//! unknown health. For `cluster`, hash a textual ID with `util::codec::hash_of_parts`.
+//!
+//! - Leave a value as `None` if the server does not report it. Never guess.
+//! - Give every call a timeout. Prefer calls that a member answers itself, because a forwarded call
+//!   hangs during a partition.
+//! - While a member is down, only `Position` sources are polled. If another source keeps a
+//!   connection or facts about the process, drop them in `reset`.
+//! - Copy only the fields that you need, and never quote a reply in an error. Replies may contain
+//!   secrets.
+//! - A credential is a `Secret`. `get_with_token` sends it only where it may go (see "Where
+//!   credentials go" in `docs/reference/engines.md`). Without TLS, that takes a `plain_check` in
+//!   the engine's `conventions`. For another protocol, ask `options.clearance`.
+//! - Replies have the smallest of the limits in `limits.rs` unless you call `get_within`. Check the
+//!   length of each list that you keep.
+//! - To honor `--no-discover`, leave out the members' addresses if `options.no_discover` is set.
+//!   The example engine omits this.
+//! - Pass each reading through `reply.annotate`, which adds the size of the reply and the state of
+//!   the server's certificate.
 
 pub(super) mod addresses;
 pub mod certificate;

@@ -1,4 +1,4 @@
-//! Compiles and tests the example engine of `docs/internals/adding-an-engine.md`.
+//! Compiles and tests the example engine in `toy.rs`, to which the guide in `engine/mod.rs` refers.
 
 mod toy;
 
@@ -39,20 +39,6 @@ async fn example_engine_discovers_healthy_cluster_from_one_address() {
         diagnosis::verdict(&view).is_healthy() && diagnosis::count_up(&view) == Some(3)
     })
     .await;
-}
-
-#[test]
-fn guide_contains_current_example() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/internals/adding-an-engine.md");
-    let guide = std::fs::read_to_string(path).expect("the guide should exist");
-    let example = include_str!("toy.rs");
-    let (_, rest) = guide.split_once("```rust\n").expect("the guide should have a Rust block");
-    let (printed, _) = rest.split_once("```").expect("the block should end");
-    if std::env::var_os("BLESS").is_some() {
-        std::fs::write(path, guide.replace(printed, example)).expect("the guide should be writable");
-    } else {
-        assert_eq!(printed, example, "run with BLESS=1 to update the guide");
-    }
 }
 
 #[test]

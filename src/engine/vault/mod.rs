@@ -2,6 +2,11 @@
 //!
 //! Every member is asked for its own state, without a token. The token is used only for the member
 //! list and the telemetry. Nothing here accepts or sends an unseal key.
+//!
+//! The member list is read every five seconds, at the active member or at a standby that forwards
+//! the calls, and the telemetry once a minute. After a denial or a rate limit, the next try is a
+//! minute later, or as soon as the token file changes. Once a minute, `sys/ha-status` is read
+//! through each member, which tests that standbys forward requests.
 
 mod list;
 mod member;

@@ -1,7 +1,7 @@
 //! The JSON Lines interface to the harness, used by `raft-tui core`.
 //!
-//! Use it for teaching, debugging, or test suites in any language. `docs/internals/core-harness.md`
-//! works through Figures 7 and 8 of the paper.
+//! Use it for teaching, debugging, or test suites in any language. `docs/reference/core.md`
+//! lists the commands, and `tests/golden/core/` works through Figures 7 and 8 of the paper.
 //!
 //! Invariants: each command produces one response. An invalid command returns an error and has no
 //! effect. The same commands always produce the same responses.
@@ -83,7 +83,7 @@ impl Interpreter {
 /// The reason why a command is malformed or cannot be executed.
 ///
 /// Each error has a message for people and a stable code for programs. The codes are listed under
-/// "Errors" in `docs/internals/core-harness.md`.
+/// "Errors" in `docs/reference/core.md`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum CommandError {
     #[error("{0}; write one command per line, such as {{\"cmd\":\"nodes\",\"n\":3}}")]

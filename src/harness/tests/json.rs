@@ -1,4 +1,4 @@
-//! Runs the sessions in `tests/golden/core/` and the examples in `docs/internals/core-harness.md`
+//! Runs the sessions in `tests/golden/core/` and the examples in `docs/reference/core.md`
 //! through the interpreter of `raft-tui core`.
 //!
 //! `BLESS=1 cargo test --lib harness::tests::json` rewrites the expected responses. Review the diff.
@@ -96,7 +96,7 @@ sessions! {
 /// In the documentation's `core` blocks, each command begins with `> ` and its response follows.
 #[test]
 fn harness_documentation_examples_match_actual_output() {
-    let path = root("docs/internals/core-harness.md");
+    let path = root("docs/reference/core.md");
     let text = fs::read_to_string(&path).unwrap();
     let mut actual = String::new();
     let mut interpreter = Interpreter::default();
@@ -185,7 +185,7 @@ fn snapshot_command_fails_when_state_exceeds_size_limit() {
 /// all but two of them, which would take too long to trigger.
 #[test]
 fn every_json_command_error_code_is_documented() {
-    let text = fs::read_to_string(root("docs/internals/core-harness.md")).unwrap();
+    let text = fs::read_to_string(root("docs/reference/core.md")).unwrap();
     let table = text.split("| code | when |").nth(1).and_then(|rest| rest.split("\n\n").next()).unwrap();
     let rows = table.lines().filter_map(|row| row.strip_prefix("| `"));
     let codes = rows.flat_map(|row| row.split(" |").next().unwrap_or_default().split(", "));

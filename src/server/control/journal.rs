@@ -9,6 +9,9 @@
 //! thread. If the queue is full, the event is dropped and the next line records the number of
 //! dropped events. The files are not synced, so killing the node loses no written line, but a power
 //! failure may lose the last ones. A write failure affects only the journal.
+//!
+//! Each line has `check` (a checksum of the rest), `unix_us`, `text` (a readable message) and
+//! `event` (its internal form). Corrupt lines are skipped and counted.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};

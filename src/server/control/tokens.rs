@@ -6,6 +6,13 @@
 //! prevents replay attacks. The node identifies the token by trying each one.
 //!
 //! Secrets never appear in `Debug` output, errors or logs. Proofs are compared in constant time.
+//!
+//! In this formula for the proof, the session has 16 bytes in little endian, and the access level
+//! is 0, 1 or 2:
+//!
+//! ```text
+//! HMAC-SHA256(token, "raft-tui control 1" ‖ console's nonce ‖ node's nonce ‖ session ‖ access)
+//! ```
 
 use std::fmt;
 use std::fs::{File, OpenOptions};

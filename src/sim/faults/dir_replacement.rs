@@ -10,7 +10,7 @@
 //!
 //! The directory is replaced only when every other node has seen the newest start and a majority
 //! remains without the node. Nothing can protect a peer that never saw the newest start (see
-//! `docs/internals/design-notes.md`).
+//! `docs/internals/design.md`).
 
 use crate::raft::rng::Rng;
 use crate::sim::context::Context;

@@ -54,7 +54,7 @@ use crate::util::mutants::mutant;
 pub const MIN_FREE_BYTES: u64 = 256 << 20;
 
 /// The size of the largest snapshot body that the database holds. Larger ones are files, for the
-/// reasons in `docs/internals/design-notes.md`.
+/// reasons in `docs/internals/design.md`.
 #[doc(hidden)]
 pub const DATABASE_BODY_BYTES_MAX: u64 = 128 << 10;
 

@@ -276,7 +276,7 @@ impl Opening {
     ///
     /// Version 0.1.1 read the placeholder at key 0 as a corrupt entry, renamed the database to
     /// `db.broken-N`, and started an empty log. The renamed database still has every entry.
-    /// `docs/internals/quarantine.md` explains why it is safe to restore them.
+    /// `raft/quarantine.rs` explains why it is safe to restore them.
     ///
     /// The quarantine ends only if the restored log passes all of the usual checks, including the
     /// comparison with the last acknowledged position in the `mark` file.

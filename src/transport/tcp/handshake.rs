@@ -17,6 +17,17 @@
 //!
 //! The encodings of [`PeerHello`], `HelloReply`, `NonceProof`, `HandshakeEnd` and
 //! [`PeerRefusal`] must never change. New versions add data to [`PeerHello::metadata`] instead.
+//!
+//! The seed is the xxh3-64 of the dialer's nonce followed by the acceptor's, each as 16 bytes in
+//! little endian. Only TLS protects against tampering, or authenticates a peer. Without it, the
+//! first store to claim an id is trusted, and an eavesdropper can impersonate a node. A refusal
+//! raises an alarm on both sides, as does an untrusted certificate, or TLS on only one side.
+//!
+//! Before accepting a peer, a node saves its store id and latest start in the `peers` file, which
+//! also has the node's own last 32 starts. A dialer that refuses the acceptor's store sends an
+//! `Echo` after its `Refused`. The acceptor stops serving only with that echo or with TLS, so a
+//! replayed refusal has no effect. A refused node repeats its handshakes every 3 s to learn of
+//! removed members.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

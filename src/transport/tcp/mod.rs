@@ -6,6 +6,37 @@
 //! has the rule.
 //!
 //! The transport never blocks the node, and accepts no message before a handshake has completed.
+//!
+//! # The peer protocol
+//!
+//! The protocol is internal to raft-tui, and `tests/golden/wire/` pins its encoding.
+//! `transport/frame.rs` describes the frames, `handshake.rs` the handshake, and
+//! `transport/probes.rs` the link probes. The limits and timeouts are constants in `dialer.rs`,
+//! `redial.rs` and `send_queue.rs`.
+//!
+//! Because each sender dials, simultaneous dials need no tie-break. If a peer can connect to this
+//! node but not the reverse, the node raises an alarm after about three seconds. A listener runs at
+//! most 64 handshakes at once, and 8 per address. On overflow, it closes the oldest that has sent
+//! no valid message.
+//!
+//! After the handshake, the dialer sends `PeerFrame` values: `Message(Envelope)`, `Ping(number)`,
+//! `Probe`, `Condition` or `Addresses` (its peers' addresses). The acceptor sends only
+//! `Pong(number)`. If an envelope's `from`, `to` or `epoch` differs from the handshake, the message
+//! is counted as forged and the connection is closed.
+//!
+//! A `Condition` says how much room the sender's disk has, and how far its state machine is behind.
+//! A leader uses it to refuse commands, to hold back a snapshot, and to choose a successor. It is
+//! only advice: one that is late or lost never affects safety. `raft/space.rs` has the thresholds.
+//!
+//! # Versions
+//!
+//! Peers use the highest version that both support. The only one now is 7. Any change to
+//! `PeerFrame`, `Pong`, `Envelope` or a message needs a new version. New `PeerRefusal` reasons are
+//! appended, and sent only to peers that support them.
+//!
+//! A leader of release 0.7.0 opens no client session and adds no member until all members have
+//! connected once. It then appends a configuration that raises the *log version* to 5. Later
+//! releases read that entry but never write it, and use every kind of entry from their first start.
 
 mod acceptor;
 mod dialer;
