@@ -9,6 +9,9 @@
 //!
 //! Each sequence number is applied at most once. Identical logs produce identical tables, so a
 //! session expires at the same entry on every node.
+//!
+//! The limits of sessions are constants, so replicas cannot diverge. Until the first session opens,
+//! snapshots and digests contain no session data, so that old logs replay to the same digest.
 
 use std::collections::BTreeMap;
 use std::io;

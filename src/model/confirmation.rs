@@ -3,6 +3,12 @@
 //! The members of a cluster are read at slightly different moments, and one call can fail by
 //! chance. What this could produce is only a doubt at first. It is confirmed once every look has
 //! shown it for long enough. Nobody looks again unless there is a doubt.
+//!
+//! | suspicion | it must last |
+//! | --- | --- |
+//! | anything in a NATS group, a failed health check, a failed request to Vault, two leaders, a missing report, a member that is not connected, a log that ends too early | 2 s |
+//! | a member follows no leader, although there is one, and reports no cause | 3 election timeouts |
+//! | a NATS group has no leader, but could elect one | 4 election timeouts |
 
 use std::collections::BTreeMap;
 

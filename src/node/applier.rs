@@ -3,6 +3,10 @@
 //! A node runs the state machine inline while that is fast. Otherwise it moves the [`Applier`] to
 //! another thread, and later gets it back with the results. No lock is needed, and each step sees a
 //! consistent state. Entries are applied exactly once and in order.
+//!
+//! A thread handoff takes about 10 µs, so a state machine that declares `is_quick` runs inline, for
+//! at most 10 ms per turn. Others run on a thread in slices of 2 ms or one command. Speed is not
+//! auto-detected, because the first slow command could cause an election.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -8,6 +8,9 @@
 //!
 //! Only this thread uses the store. Once it has exited, the store is closed and its lock is
 //! released.
+//!
+//! The writer pauses briefly after a slow sync, so that clients do not split into two alternating
+//! groups. A hung disk returns no error, so a node exits after waiting 20 s of running time.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, RecvTimeoutError};

@@ -8,6 +8,11 @@
 //!
 //! A node casts one vote per term, only for a candidate whose log is at least as up to date as its
 //! own. The vote is durable before it is sent or counted.
+//!
+//! The timer starts once a node's own vote is durable, late votes count, and each failed term
+//! widens the timeout range. CheckQuorum waits for the longest election timeout, and at least as
+//! long as the election took. A late vote reply with a higher term does not depose a leader,
+//! because a node that cannot receive could do that repeatedly.
 
 use std::collections::BTreeMap;
 

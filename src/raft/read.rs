@@ -4,6 +4,10 @@
 //! The read then waits until that index is applied. One round confirms all reads that arrived
 //! before the round started, and no others. A leader confirms no read until it has committed an
 //! entry of its own term.
+//!
+//! A leader gives up its lease for the rest of the term after sending `TimeoutNow`. Followers abort
+//! reads on a leader change, since retrying is cheap. A quarantined node counts for ReadIndex and
+//! CheckQuorum, which do not depend on its log.
 
 use std::collections::{BTreeSet, VecDeque};
 

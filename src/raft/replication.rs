@@ -7,6 +7,10 @@
 //!
 //! An acknowledgement covers only `prev` and the entries of the request that it replies to (Log
 //! Matching, Figure 3). Committed entries are never truncated.
+//!
+//! A leader sends entries before syncing them, but counts itself only afterward. Dropping held
+//! replies of old terms and delaying commit notices are safe, because both look like network faults
+//! to the core.
 
 use bytes::Bytes;
 

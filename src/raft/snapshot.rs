@@ -18,6 +18,10 @@
 //! acknowledged chunk means that an earlier chunk was lost. The leader then resumes there, one
 //! chunk at a time until it gets a reply. It starts a transfer the same way, since the follower may
 //! have partial data.
+//!
+//! A new snapshot would restart a transfer, so it is deferred until four times the usual entries
+//! accumulate. The leader retains missing entries while they are smaller than the snapshot. Chunks
+//! are acknowledged after being written, which bounds the follower's memory.
 
 use std::collections::VecDeque;
 

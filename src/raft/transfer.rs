@@ -7,6 +7,9 @@
 //! Commands that arrive during the transfer are queued. They are appended if the transfer fails,
 //! and redirected to the new leader if it succeeds. Every transfer ends by its deadline, and then
 //! the queue is drained.
+//!
+//! The queue keeps clients from searching for a leader that does not exist yet. A transfer ends
+//! early if the target's connections close.
 
 use serde::{Deserialize, Serialize};
 

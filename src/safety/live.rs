@@ -3,7 +3,8 @@
 //!
 //! Reports can be late or lost. Nodes are therefore compared only on facts that stay true forever,
 //! such as the leader of a term or the entry committed at an index. Values that change are only
-//! compared between reports from one node, and never across a restart.
+//! compared between reports from one node, and never across a restart. Durability is checked within
+//! a single report.
 //!
 //! A correct cluster never fails these checks, however many reports are late or missing. A rule
 //! that lacks data is `unknown` until reports arrive. Memory use is bounded. For simulations,

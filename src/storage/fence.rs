@@ -10,6 +10,9 @@
 //!
 //! The term and the epoch (the number of times that the store was opened) never decrease, and a
 //! vote never changes within its term.
+//!
+//! A vote waits for only one sync, because several can outlast an election. It is lost only if
+//! power fails before the other slot is written, and the first slot is also corrupted.
 
 use std::path::Path;
 

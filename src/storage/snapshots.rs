@@ -11,6 +11,9 @@
 //! reads that record, when the database has lost its own.
 //!
 //! A body with a bad checksum is never used.
+//!
+//! Freeing a large file blocks other syncs, so an old body is unlinked and truncated 4 MiB at a
+//! time, unless it has a hard link. A reader would see it shrink; use `snapshot save` for backups.
 
 use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};

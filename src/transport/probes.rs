@@ -17,6 +17,9 @@
 //! idle node sends its probe together with a heartbeat or a reply, and `raft-tui sim` sends none. A
 //! fault that targets one message type spares probes. A real one-way failure appears in both
 //! directions, because TCP needs both, whereas an injected cut does not.
+//!
+//! Without probes, a broken link between followers would be invisible until an election. A link is
+//! reported only after four missed probes, to avoid false alarms during restarts.
 
 use std::collections::VecDeque;
 

@@ -2,6 +2,26 @@
 //!
 //! Both checks rely on what the nodes measured, never on the response to the request that injected
 //! or undid the fault. An unverified fault makes its step inconclusive.
+//!
+//! | fault | evidence that it took effect |
+//! | --- | --- |
+//! | `crash leader` | The node was down, and then restarted or was removed. |
+//! | `fail-disk n2`, `fill-disk n2` | The same, and the node reported the disk as the cause. |
+//! | `pause follower` | The node sent no reports. |
+//! | `isolate leader`, `partition leader,follower`, `cut follower>leader` | Receivers counted no messages on previously active links. |
+//! | `delay leader 80ms jitter 20ms` | Round-trip times rose by the expected amount, within 20%. |
+//! | `loss all 5%`, `duplicate n2 10%` | That share of link probes was lost or duplicated, within 30% or sampling error. |
+//! | `reorder all 5%` | At least a quarter of that share of link probes arrived out of order. |
+//! | `bandwidth follower 4kB/s` | A previously busier link was saturated at the limit, and its probe rate shows that the nodes applied it. |
+//! | `corrupt n2 1%` | Receivers detected and discarded corrupt messages. |
+//! | `slow-disk leader 80ms`, `stall-disk leader` | In half of the samples, a write had been waiting for at least a quarter of the delay. |
+//! | `skew-clock follower 2`, `skew-clock leader 1/2` | The node's clock ran at that rate relative to the console's, within 15%. |
+//! | `flip-byte follower log`, `flip-byte follower snapshot` | The node detected the corruption at startup. |
+//! | `overload 10x` | The commit rate more than doubled, or the leader queued requests or rejected them as busy. |
+//!
+//! On etcd and NATS, a cut is verified by the receivers' byte counters, a crash by the process
+//! start time, and a delay by client latency. On Vault, Nomad and Consul, a crashed member must
+//! refuse connections and then return.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

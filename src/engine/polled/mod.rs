@@ -21,9 +21,9 @@
 //!   connection or facts about the process, drop them in `reset`.
 //! - Copy only the fields that you need, and never quote a reply in an error. Replies may contain
 //!   secrets.
-//! - A credential is a `Secret`. `get_with_token` sends it only where it may go (see "Where
-//!   credentials go" in `docs/reference/engines.md`). Without TLS, that takes a `plain_check` in
-//!   the engine's `conventions`. For another protocol, ask `options.clearance`.
+//! - A credential is a `Secret`. `get_with_token` sends it only where it may go (see
+//!   `docs/reference/engines.md`). Without TLS, that takes a `plain_check` in the engine's
+//!   `conventions`. For another protocol, ask `options.clearance`.
 //! - Replies have the smallest of the limits in `limits.rs` unless you call `get_within`. Check the
 //!   length of each list that you keep.
 //! - To honor `--no-discover`, leave out the members' addresses if `options.no_discover` is set.

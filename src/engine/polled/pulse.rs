@@ -3,6 +3,16 @@
 //! When the call is late, it is repeated on a second connection, and a third one is opened. The
 //! member's kernel accepts that even while the process is paused, and both replies then arrive
 //! together. A slow route delays the connection too, and a lost packet delays only one of the calls.
+//!
+//! A call is late after 30 ms. Delays count from the fastest call, so a steady distance is no
+//! fault.
+//!
+//! | the call | the new connection | at fault |
+//! | --- | --- | --- |
+//! | is late on both connections | is prompt | the process |
+//! | is late | is late | the network |
+//! | is late on one connection | is prompt | the network: a packet was lost |
+//! | is prompt, but reads are slow | | unknown: a disk, or the links between the members |
 
 use std::convert::Infallible;
 use std::pin::pin;

@@ -1,4 +1,4 @@
-//! Runs the sessions in `tests/golden/core/` and the examples in `docs/reference/core.md`
+//! Runs the sessions in `tests/golden/core/` and the examples in `tests/core-examples.md`
 //! through the interpreter of `raft-tui core`.
 //!
 //! `BLESS=1 cargo test --lib harness::tests::json` rewrites the expected responses. Review the diff.
@@ -96,7 +96,7 @@ sessions! {
 /// In the documentation's `core` blocks, each command begins with `> ` and its response follows.
 #[test]
 fn harness_documentation_examples_match_actual_output() {
-    let path = root("docs/reference/core.md");
+    let path = root("tests/core-examples.md");
     let text = fs::read_to_string(&path).unwrap();
     let mut actual = String::new();
     let mut interpreter = Interpreter::default();

@@ -1,6 +1,10 @@
 //! Lists the starts and stops that each member's log shows, and the spans in which its peers could not reach it.
 //!
 //! Healthy servers log little, so silence proves nothing. A crash that no line shows is therefore missed.
+//!
+//! A stop that the member did not log is dated by the first peer that noticed or, without one, by
+//! the member's last line, or its next start if that line is over 12 s older. A downtime ends when
+//! etcd logs a leader, or when another product starts Raft and does not keep looking for one.
 
 mod missed;
 mod own;

@@ -5,6 +5,9 @@
 //! [`KEY_MAX`] and [`VALUE_MAX`].
 //!
 //! A formatted command always parses back to the same command.
+//!
+//! The store keeps its keys in pages, to avoid 80 bytes of overhead per key. During a snapshot, a
+//! write copies up to 4 KiB.
 
 mod command;
 mod lexer;

@@ -3,6 +3,9 @@
 //! Opening a database changes it, so the original is only copied. fjall's files are never parsed here.
 //! If the database is damaged, each of its journals is also replayed into an empty database. That
 //! yields the latest writes even if fjall cannot open the files around the journal.
+//!
+//! The formats of those files are private, so entries behind damage in a journal stay lost unless a
+//! table has them.
 
 use std::fs;
 use std::path::{Path, PathBuf};

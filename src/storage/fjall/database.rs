@@ -16,6 +16,9 @@
 //!
 //! To find an entry, take the last segment that starts at or before the entry's index.
 //! [`lowest_segment_key`] limits how far back that segment can start.
+//!
+//! Compaction drops only whole tables. A node never reads leftover entries, because the log's
+//! bounds are synced first.
 
 use std::ops::RangeInclusive;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -7,6 +7,8 @@
 //! before reopening it. We run a single worker and trigger flushes explicitly
 //! (`Fjall::flush_if_full`). A second worker would spin at 100% CPU while the first one flushes,
 //! and a worker that receives flush requests from commits fills its own queue and deadlocks.
+//!
+//! Each replica flushes at a different size, so that their flushes are staggered.
 
 use std::cell::Cell;
 use std::fmt::Debug;

@@ -37,6 +37,13 @@
 //! A leader of release 0.7.0 opens no client session and adds no member until all members have
 //! connected once. It then appends a configuration that raises the *log version* to 5. Later
 //! releases read that entry but never write it, and use every kind of entry from their first start.
+//!
+//! A new kind of entry would halt a member of the last release, and a new command of the store
+//! would make it diverge by answering "malformed request". Either needs a version gate, and there
+//! is none now. Add a version of this protocol. Once every member has negotiated it, the leader
+//! commits a configuration with a higher `log_version`. Until then the leader refuses the new kind,
+//! and from then on nodes refuse older peers. Test that in `tests/upgrade.sh`, and delete the gate
+//! one release later.
 
 mod acceptor;
 mod dialer;

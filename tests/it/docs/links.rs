@@ -18,7 +18,7 @@ fn every_link_resolves_and_every_page_is_in_the_book() {
     let summary = read("docs/SUMMARY.md");
     let mut broken = Vec::new();
     let top = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(|name| root().join(name));
-    let indexes = ["deployment-table.md", "destructive-operations.md", "known-bugs.md"];
+    let indexes = ["core-examples.md", "deployment-table.md", "destructive-operations.md", "known-bugs.md"];
     let indexes = indexes.map(|name| root().join("tests").join(name));
     for page in files("docs", "md").into_iter().chain(top).chain(indexes) {
         let in_manual = page.strip_prefix(&manual).ok();

@@ -3,6 +3,11 @@
 //! The engines' own clients are written in Go. If they refuse a server, so must the console:
 //! otherwise it would call a cluster healthy that no client can use. webpki keeps only the name,
 //! the key and the name constraints of a trusted certificate, and ignores key usages.
+//!
+//! Every certificate, including the trusted one, must be within its dates, allow server
+//! authentication, and have no unknown critical extension or negative serial number. One that signs
+//! another must be marked as a CA, have `keyCertSign` if it lists key usages, and keep to its
+//! `pathlen` and name constraints.
 
 use std::collections::BTreeSet;
 
