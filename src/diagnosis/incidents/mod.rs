@@ -131,7 +131,7 @@ impl IncidentTracker {
             sign.began = now;
             sign.bound = Bound::AtLeast;
         }
-        if sign.key.kind == Kind::Unreachable && !evidence.awaits_peers(node) {
+        if sign.key.kind == Kind::Unreachable && !evidence.may_be_vouched_for(node) {
             member.absent_at = Some(now);
         }
         Some(sign)

@@ -157,13 +157,21 @@ impl Evidence<'_> {
         let wait = match node.failure() {
             // The finding says what the member has answered.
             Some(ConnectFailure::Reported(_)) => None,
-            _ if self.awaits_peers(node) => Some(self.to_cluster(PEER_REPORT_TIMEOUT)),
+            _ if self.may_be_vouched_for(node) => Some(self.to_cluster(PEER_REPORT_TIMEOUT)),
             _ if node.role.is_none() => Some(ClusterDuration::ZERO),
             None | Some(ConnectFailure::Timeout) if !has_leader => Some(self.silence_limit().max(PROBED_WITHIN)),
             _ => Some(self.silence_limit()),
         };
         let run_state = RunState::Unreachable { since: self.view.real_now, reason };
         Some(Sign { wait, ..Sign::of_run_state(node, run_state, last_contact_at)? })
+    }
+
+    /// Whether the peers of a member that this console misses may yet say that they reach it.
+    pub(super) fn may_be_vouched_for(&self, node: &NodeView) -> bool {
+        // The first readings of polled members come before those of their links.
+        let is_unread = node.role.is_none() && node.indirect().peers.is_none();
+        let is_early = self.view.nodes.iter().any(|peer| peer.is_running() && peer.is_warming_up());
+        self.awaits_peers(node) || (self.view.is_polled() && is_unread && is_early)
     }
 
     /// Returns the sign of a member that reports, but is out of touch with a working leader.
