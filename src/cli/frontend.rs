@@ -51,8 +51,8 @@ pub struct AppearanceArguments {
     pub layout: NodeLayout,
 
     /// Node table columns, in priority order [default: as many as fit]
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = column_names())]
-    pub columns: Vec<String>,
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_enum)]
+    pub columns: Vec<tui::Column>,
 
     /// Draw messages as static arrows and redraw at most twice per second
     #[arg(long)]
@@ -72,12 +72,6 @@ pub struct AppearanceArguments {
 
     #[arg(skip)]
     pub keymap: Keymap,
-}
-
-/// Returns the values of `--columns`, including their former names.
-fn column_names() -> clap::builder::PossibleValuesParser {
-    let aliases = tui::filters::COLUMN_ALIASES.map(|(alias, _)| clap::builder::PossibleValue::new(alias).hide(true));
-    tui::filters::COLUMNS.into_iter().map(Into::into).chain(aliases).into()
 }
 
 impl AppearanceArguments {

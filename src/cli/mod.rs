@@ -157,7 +157,7 @@ pub enum Command {
     /// Step Raft cores manually with JSON commands
     ///
     /// Reads one command per line from standard input and prints one response per line. There is no clock, disk or network, so
-    /// you control every step. See docs/internals/core-harness.md.
+    /// you control every step. See docs/reference/core.md.
     Core,
     /// Open the dashboard on a running cluster
     ///
@@ -439,8 +439,7 @@ fn first_line(text: &str) -> String {
 fn with_lenient_values(command: clap::Command) -> clap::Command {
     let is_empty = |name: &OsStr| std::env::var_os(name).is_some_and(|value| value.to_string_lossy().trim().is_empty());
     let command = command.mut_args(|arg| if arg.get_env().is_some_and(is_empty) { arg.env(None) } else { arg });
-    // `--columns` stays case-sensitive, because its values are compared as strings later.
-    let is_choice = |arg: &clap::Arg| arg.get_action().takes_values() && arg.get_id() != "columns";
+    let is_choice = |arg: &clap::Arg| arg.get_action().takes_values();
     command
         .mut_args(|arg| if is_choice(&arg) { arg.ignore_case(true) } else { arg })
         .mut_subcommands(with_lenient_values)

@@ -1,39 +1,4 @@
-//! The column names of the node table, and the word matching that all filters use.
-
-/// The names of the columns that can be chosen for the table of nodes.
-pub(crate) const COLUMNS: [&str; 28] = [
-    "term",
-    "vote",
-    "follows",
-    "first",
-    "length",
-    "last",
-    "durable",
-    "commit",
-    "applied",
-    "sent",
-    "received",
-    "lag",
-    "match",
-    "next",
-    "progress",
-    "data",
-    "timer",
-    "in-out",
-    "sync-p99",
-    "digest",
-    "snapshot",
-    "epoch",
-    "in-memory",
-    "age",
-    "rtt",
-    "database",
-    "reads",
-    "pid",
-];
-
-/// The names that columns had in earlier releases, each with the current one.
-pub(crate) const COLUMN_ALIASES: [(&str, &str); 2] = [("apply", "applied"), ("log", "last")];
+//! The word matching that all filters use, and the pins of a pane.
 
 /// The maximum number of pins per pane. A further pin replaces the oldest.
 const PINS_MAX: usize = 3;

@@ -462,7 +462,7 @@ impl Areas {
         let usual = if self.body.width < BOXED.0 { SHORT_TABLE_COLUMNS } else { TABLE_COLUMNS };
         // Without a frame, one blank column separates the table from the log.
         let margin = if self.boxed { 2 } else { 1 };
-        let pid = super::panels::nodes::pid_width(&state.view);
+        let pid = super::panels::columns::pid_width(&state.view);
         let needed = usual + margin + name_width(state).saturating_sub(2) + wider + pid + u16::from(pid > 0);
         let is_normal = state.panels.nodes.columns().is_empty();
         let left = if is_normal { needed } else { needed.max(self.body.width / 2) }.min(self.body.width);

@@ -60,6 +60,7 @@ use crate::drill::scene::Scene;
 use crate::recording::file::RecordingError;
 pub(crate) use app::{run, run_replay as replay};
 pub(crate) use drill_task::WriteReport;
+pub use panels::columns::Column;
 pub use terminal::restore;
 
 /// The dashboard's settings.
@@ -74,8 +75,8 @@ pub(crate) struct TuiOptions {
     pub motion: bool,
     /// Whether to start with the cluster diagram, or `None` to decide by pace and terminal size.
     pub diagram: Option<bool>,
-    /// The node table's columns, from [`filters::COLUMNS`]. If empty, as many as fit are shown.
-    pub columns: Vec<String>,
+    /// The node table's columns. If empty, as many as fit are shown.
+    pub columns: Vec<Column>,
     /// The mouse selects nodes and scrolls, instead of selecting text.
     pub mouse: bool,
     /// Whether the copy keys may use the terminal's clipboard.

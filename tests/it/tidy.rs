@@ -39,7 +39,7 @@ const CRATE_USERS: &[(&str, &[&str])] = &[
     ("fjall", &["storage/fjall/"]),
     ("ratatui", &["tui/"]),
     ("crossterm", &["tui/terminal.rs"]),
-    ("clap", &["cli/"]),
+    ("clap", &["cli/", "tui/panels/columns.rs", "tui/tests/order.rs"]),
     ("anyhow", &["main.rs", "cli/"]),
 ];
 

@@ -2,6 +2,7 @@
 
 pub mod charts;
 pub mod clients;
+pub mod columns;
 pub mod comparison;
 pub mod data;
 pub mod diagnosis;

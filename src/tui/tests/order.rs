@@ -4,7 +4,7 @@ use crate::model::{ClusterView, RunState};
 use crate::raft::NodeId;
 use crate::support::screen::Screen;
 use crate::support::views::{busy, change, healthy};
-use crate::tui::filters;
+use crate::tui::Column;
 use crate::tui::panels::nodes::{NodeOrder, sorted_nodes, visible_nodes};
 use crate::tui::state::InputMode;
 use crate::util::time::RealTime;
@@ -86,15 +86,24 @@ fn cursor_in_filtered_event_list_visits_only_matching_events() {
 
 #[test]
 fn chosen_columns_appear_in_given_order() {
+    use clap::ValueEnum as _;
+
     let heading = |width: u16, columns: &[&str]| {
         let mut screen = Screen::new(width, 24, crate::support::views::attached());
-        screen.state.panels.nodes.set_columns(columns.iter().map(ToString::to_string).collect());
+        screen
+            .state
+            .panels
+            .nodes
+            .set_columns(columns.iter().map(|name| Column::from_str(name, false).unwrap()).collect());
         let line = screen.text().lines().nth(3).expect("there is a heading").replace('/', " ");
         line.split_whitespace().skip(2).collect::<Vec<_>>().join("-").replace("-per-s", "").replace("timeout", "timer")
     };
     assert_eq!(heading(80, &["lag", "sync-p99", "term"]), "lag-sync-p99-term");
     // The `database` and `reads` columns exist only for external engines, and `pid` for own processes.
-    let [all @ .., "database", "reads", "pid"] = filters::COLUMNS else { panic!("the columns have changed") };
+    let names: Vec<_> = Column::value_variants().iter().filter_map(Column::to_possible_value).collect();
+    let mut all: Vec<_> = names.iter().map(|value| value.get_name()).collect();
+    all.retain(|name| !["database", "reads", "pid"].contains(name));
+    assert_eq!(heading(80, &["log", "apply"]), "last-applied", "settings files may have the former names");
     assert_eq!(heading(300, &all), all.join("-"));
     assert_eq!(heading(300, &[]), all.join("-").replace("data-", ""), "no column lacks a name");
     assert!(all.join("-").starts_with(&heading(80, &all)), "the last ones are left out first");

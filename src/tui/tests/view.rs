@@ -237,11 +237,10 @@ fn unknown_values_are_drawn_as_dashes() {
     let mut view = views::election();
     views::change(&mut view.nodes[3], |own| own.metrics.sync.p99 = None);
     let mut screen = Screen::new(100, 24, view);
-    screen
-        .state
-        .panels
-        .nodes
-        .set_columns(["term", "log", "commit", "apply", "lag", "timer", "in-out", "sync-p99"].map(String::from).into());
+    screen.state.panels.nodes.set_columns({
+        use crate::tui::Column::{Applied, Commit, InOut, Lag, Last, SyncP99, Term, Timer};
+        vec![Term, Last, Commit, Applied, Lag, Timer, InOut, SyncP99]
+    });
     let rendered = screen.text();
     let row = rendered.lines().find(|line| line.contains("n4") && line.contains("CANDIDATE")).unwrap_or_default();
     assert!(row.trim_end().ends_with('–'), "its sync time: {row}");
