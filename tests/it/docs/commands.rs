@@ -127,9 +127,10 @@ pages! {
 #[test]
 #[ignore = "slow"]
 fn sample_output_is_what_the_program_prints() {
-    for page in ["docs/guide/teaching.md", "docs/guide/drills.md"] {
+    for (page, start) in [("docs/guide/teaching.md", ""), ("docs/guide/drills.md", ""), ("README.md", "raft-tui drill")] {
         let text = read(page);
-        let block = text.split("```").find_map(|block| block.strip_prefix("console\n$ ")).unwrap();
+        let mut blocks = text.split("```").filter_map(|block| block.strip_prefix("console\n$ "));
+        let block = blocks.find(|block| block.starts_with(start)).unwrap();
         let (command, sample) = block.split_once('\n').unwrap();
         let printed = Shell::new().ok(&format!("LC_ALL=C.UTF-8 {command}"));
         for part in sample.split("…\n") {
