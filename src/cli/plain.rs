@@ -21,12 +21,15 @@ use tokio::time::{Instant, timeout, timeout_at};
 use super::lines::{InputLine, LineFormat};
 use super::repeats::EventCollapser;
 use super::{Exit, notes, stdio};
+use crate::diagnosis;
 use crate::machine::CommandSet;
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
-use crate::model::{Answer, ClusterEventKind, ClusterView, Hosting, Observation, Operation, OperationId, Request};
-use crate::raft::EventKind;
-use crate::session::handle::has_started;
+use crate::model::{
+    Answer, ClusterEventKind, ClusterView, Hosting, NodeView, Observation, Operation, OperationId, Request,
+};
+use crate::raft::{EventKind, Index};
+use crate::session::handle::is_settled;
 use crate::session::{Channels, Session};
 use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line};
 use crate::util::text::shell_word;
@@ -464,4 +467,22 @@ async fn write_lines(mut output: impl AsyncWrite + Unpin, mut lines: mpsc::Recei
         output.flush().await?;
     }
     Ok(())
+}
+
+/// Returns whether the nodes have had their time to start, so that a verdict on them means something.
+///
+/// Nodes that the console has started need their first election and its first entry too. That may
+/// never come once a fault or a stopped clock has interfered.
+fn has_started(view: &ClusterView) -> bool {
+    if view.session.hosting == Hosting::Attached {
+        return is_settled(view);
+    }
+    if view.stopped || !view.history.interruptions.is_empty() {
+        return true;
+    }
+    if !view.faults.is_empty() || view.nodes.iter().any(NodeView::is_stopped_by_fault) {
+        return view.nodes.iter().all(|node| node.is_running() || node.is_stopped_by_fault());
+    }
+    let has_applied = |node: &NodeView| node.is_learner || (node.is_running() && node.applied != Some(Index::ZERO));
+    is_settled(view) && diagnosis::verdict(view).is_healthy() && view.nodes.iter().all(has_applied)
 }

@@ -362,11 +362,5 @@ pub fn is_idle(view: &ClusterView) -> bool {
 
 /// Whether the cluster is healthy and inactive, so that only timers and heartbeat counts change.
 pub(crate) fn is_quiet(view: &ClusterView) -> bool {
-    let applied = view.leader().and_then(|leader| leader.applied);
-    view.faults.is_empty()
-        && view.load.is_none()
-        && view.clients.waiting == 0
-        && view.nodes.iter().all(|node| node.is_running() && node.applied == applied && !node.is_stale())
-        && verdict(view) == Verdict::Idle
-        && count_up(view) == Some(view.nodes.len())
+    view.is_still() && verdict(view) == Verdict::Idle && count_up(view) == Some(view.nodes.len())
 }

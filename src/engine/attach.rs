@@ -17,6 +17,7 @@ use crate::server::control::client::ConnectionSpec;
 use crate::server::control::protocol::SubscriptionLevel;
 use crate::server::control::tokens::{Token, random_session};
 use crate::session::clock::SessionClock;
+#[cfg(feature = "console")]
 use crate::session::groups::SurveyGroups;
 use crate::session::hub::{FaultDuration, Hub, HubConfig};
 use crate::session::launcher::{ClusterInfo, Launcher, Pods};
@@ -63,6 +64,7 @@ pub struct ExternalEngine {
     /// Starts watching one cluster. Must be called within a tokio runtime.
     pub connect: Arc<dyn Fn() -> Dial + Send + Sync>,
     /// Creates a reader of all Raft groups, if the engine has several per cluster.
+    #[cfg(feature = "console")]
     pub groups: Option<Arc<dyn Fn() -> Box<dyn SurveyGroups> + Send + Sync>>,
     /// Set if the servers stream their logs.
     pub log: Option<LogListener>,
@@ -134,6 +136,7 @@ pub struct AttachSpec {
 
 impl AttachSpec {
     /// Returns a reader of all Raft groups, if the engine has several per cluster.
+    #[cfg(feature = "console")]
     #[must_use]
     pub fn groups(&self) -> Option<Box<dyn SurveyGroups>> {
         Some(self.engine.as_ref()?.groups.as_ref()?())

@@ -26,13 +26,13 @@ pub(super) enum Origin {
     Given,
     /// A member advertised it, or the console guessed it. Any program may listen there. Behind a
     /// tunnel, the address may even belong to the user's own network.
-    #[cfg_attr(not(feature = "engines"), allow(dead_code, reason = "only a proxy has a secret then"))]
+    #[cfg_attr(not(feature = "console"), allow(dead_code, reason = "only a proxy has a secret then"))]
     Discovered,
 }
 
 /// How a connection is protected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[cfg_attr(not(feature = "engines"), allow(dead_code, reason = "only a proxy has a secret then"))]
+#[cfg_attr(not(feature = "console"), allow(dead_code, reason = "only a proxy has a secret then"))]
 pub(super) enum Protection {
     Plain,
     /// TLS with any server that responds.
@@ -51,7 +51,7 @@ pub(super) fn clearance(origin: Origin, protection: Protection) -> Option<Cleara
 }
 
 /// Explains why a secret was not sent. `secret` is a word such as `token`.
-#[cfg(feature = "engines")]
+#[cfg(feature = "console")]
 pub(super) fn withheld(secret: &str) -> String {
     format!("without verified TLS, the {secret} goes only to the addresses in --endpoints")
 }

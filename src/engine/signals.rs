@@ -1,5 +1,5 @@
 //! The faults, the console's own measurements and the rows that the engines' tables of signals share.
-#![cfg_attr(not(feature = "engines"), allow(dead_code, reason = "the native table needs only some of them"))]
+#![cfg_attr(not(feature = "console"), allow(dead_code, reason = "the native table needs only some of them"))]
 
 use crate::model::Cause;
 use crate::model::signal::{Aggregation, CONSOLE, Corroboration, Fault, Form, MS, SECOND, Signal, Source};

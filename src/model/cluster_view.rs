@@ -305,6 +305,15 @@ impl Default for ClusterView {
 }
 
 impl ClusterView {
+    /// Whether no fault or client is at work, and every node has applied as much as the leader.
+    pub(crate) fn is_still(&self) -> bool {
+        let Some(leader) = self.leader() else { return false };
+        self.faults.is_empty()
+            && self.load.is_none()
+            && self.clients.waiting == 0
+            && self.nodes.iter().all(|node| node.is_running() && node.applied == leader.applied && !node.is_stale())
+    }
+
     /// Converts a cluster time to the local Unix time.
     pub(crate) fn unix_time_at(&self, at: ClusterTime) -> Option<UnixTime> {
         // The cluster's clock may have stopped or changed speed since `at`. Extrapolate from the

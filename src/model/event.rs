@@ -11,9 +11,9 @@ use crate::util::units::duration;
 
 /// How a polled change begins if the member has become the leader, and what precedes its term. Recordings
 /// hold only this text, and replays read it.
-#[cfg(feature = "engines")]
+#[cfg(feature = "console")]
 pub(crate) const POLLED_LEADER: &str = "is the leader";
-#[cfg(feature = "engines")]
+#[cfg(feature = "console")]
 pub(crate) const POLLED_TERM: &str = " in term ";
 
 /// A numbered and timestamped event in a cluster.

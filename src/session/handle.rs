@@ -12,15 +12,14 @@ use super::hub::backups::Backups;
 use super::hub::clients::Clients;
 use super::hub::rollback::Audit;
 use super::router::{Channels, Router};
-use crate::diagnosis;
 use crate::machine::{CommandSet, default_commands};
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, Answer, Capabilities, ClusterEvent, ClusterView, Hosting, Lockout, NodeView, Operation, RefusalCode,
-    Refused, RunState, SessionMode,
+    Access, Answer, Capabilities, ClusterEvent, ClusterView, Lockout, NodeView, Operation, RefusalCode, Refused,
+    RunState, SessionMode,
 };
-use crate::raft::{Index, NodeId};
+use crate::raft::NodeId;
 
 /// How long [`Session::arm`] unlocks changes to a cluster.
 const ARM_DURATION: Duration = Duration::from_mins(15);
@@ -325,24 +324,6 @@ pub(crate) fn has_answered(view: &ClusterView) -> bool {
 pub(crate) fn is_settled(view: &ClusterView) -> bool {
     let is_cold = |node: &NodeView| node.is_warming_up() && !matches!(node.run_state, RunState::Unreachable { .. });
     has_answered(view) && !view.nodes.iter().any(is_cold)
-}
-
-/// Returns whether the nodes have had their time to start, so that a verdict on them means something.
-///
-/// Nodes that the console has started need their first election and its first entry too. That may
-/// never come once a fault or a stopped clock has interfered.
-pub(crate) fn has_started(view: &ClusterView) -> bool {
-    if view.session.hosting == Hosting::Attached {
-        return is_settled(view);
-    }
-    if view.stopped || !view.history.interruptions.is_empty() {
-        return true;
-    }
-    if !view.faults.is_empty() || view.nodes.iter().any(NodeView::is_stopped_by_fault) {
-        return view.nodes.iter().all(|node| node.is_running() || node.is_stopped_by_fault());
-    }
-    let has_applied = |node: &NodeView| node.is_learner || (node.is_running() && node.applied != Some(Index::ZERO));
-    is_settled(view) && diagnosis::verdict(view).is_healthy() && view.nodes.iter().all(has_applied)
 }
 
 /// Returns whether any node of the cluster has responded.

@@ -4,7 +4,9 @@
 //! through a [`member::NodeHandle`], and controls processes through a `launcher::Launcher`. All
 //! sessions work in the same way, and differ only in their capabilities.
 
+mod analysis;
 pub mod clock;
+#[cfg(feature = "console")]
 pub mod groups;
 pub mod handle;
 pub(crate) mod hub;
@@ -18,9 +20,9 @@ mod tests;
 
 use std::path::PathBuf;
 
-use crate::diagnosis::NoService;
 use crate::node::driver::HaltReason;
 use crate::storage::StorageError;
+use analysis::NoService;
 pub use handle::{NoReply, Reply, Session};
 pub use hub::FaultDuration;
 pub use hub::backups::{BackupError, BackupSpec, Backups};

@@ -11,7 +11,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::SystemTime;
 
-use crate::diagnosis::signals::SignalHistory;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 const BYTES_MAX: u64 = 2 << 20;
 /// The number of clusters that are remembered. The files that were written longest ago go first.
@@ -36,14 +37,14 @@ impl PastFile {
         self.0.is_file()
     }
 
-    pub(crate) fn load(&self) -> SignalHistory {
+    pub(crate) fn load<T: DeserializeOwned + Default>(&self) -> T {
         self.read().unwrap_or_else(|error| {
             tracing::debug!(%error, "starting without earlier readings");
-            SignalHistory::default()
+            T::default()
         })
     }
 
-    fn read(&self) -> io::Result<SignalHistory> {
+    fn read<T: DeserializeOwned>(&self) -> io::Result<T> {
         // Opening a pipe would wait forever.
         if !fs::metadata(&self.0)?.is_file() {
             return Err(io::ErrorKind::InvalidInput.into());
@@ -53,13 +54,13 @@ impl PastFile {
         Ok(serde_json::from_slice(&bytes)?)
     }
 
-    pub(crate) fn save(&self, past: &SignalHistory) {
+    pub(crate) fn save(&self, past: &impl Serialize) {
         if let Err(error) = self.write(past) {
             tracing::debug!(%error, "cannot keep the readings");
         }
     }
 
-    fn write(&self, past: &SignalHistory) -> io::Result<()> {
+    fn write(&self, past: &impl Serialize) -> io::Result<()> {
         let bytes = serde_json::to_vec(past)?;
         if bytes.len() as u64 > BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
@@ -98,6 +99,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
     use super::*;
+    use crate::diagnosis::signals::SignalHistory;
 
     fn past(since_ms: u64) -> SignalHistory {
         serde_json::from_str(&format!(r#"{{"since_ms": {since_ms}}}"#)).unwrap()
@@ -108,15 +110,15 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = PastFile::new(&dir.path().join("state"), "lab");
         file.save(&past(7));
-        assert_eq!(file.load(), past(7));
+        assert_eq!(file.load::<SignalHistory>(), past(7));
         assert_eq!(fs::metadata(&file.0).unwrap().permissions().mode() & 0o777, 0o600);
         for damaged in ["", "{\"since_ms\": 7", "7", "{\"members\": 3}", "\u{0}\u{ff}"] {
             fs::write(&file.0, damaged).unwrap();
-            assert_eq!(file.load(), SignalHistory::default(), "{damaged}");
+            assert_eq!(file.load::<SignalHistory>(), SignalHistory::default(), "{damaged}");
         }
         let below_a_file = PastFile::new(&file.0, "lab");
         below_a_file.save(&past(7));
-        assert_eq!(below_a_file.load(), SignalHistory::default());
+        assert_eq!(below_a_file.load::<SignalHistory>(), SignalHistory::default());
     }
 
     #[test]
@@ -128,7 +130,7 @@ mod tests {
                 scope.spawn(move || {
                     for _ in 0..50 {
                         file.save(&past(writer));
-                        assert_ne!(file.load(), SignalHistory::default());
+                        assert_ne!(file.load::<SignalHistory>(), SignalHistory::default());
                     }
                 });
             }

@@ -53,7 +53,7 @@ pub(super) fn dns_names(der: &[u8]) -> String {
 }
 
 /// Returns a hash of the issuer's name and key id, which distinguishes two CAs with the same name.
-#[cfg(feature = "engines")]
+#[cfg(feature = "console")]
 pub(crate) fn issuer_hash(der: &[u8]) -> Option<u64> {
     let (_, certificate) = parse_x509_certificate(der).ok()?;
     let key_id = certificate.iter_extensions().find_map(|extension| match extension.parsed_extension() {

@@ -87,7 +87,7 @@ pub(crate) fn read(path: &Path) -> Result<input::Decoded, SecretFileError> {
 }
 
 /// Reads a secret of another engine, whatever its owner and permissions.
-#[cfg(feature = "engines")]
+#[cfg(feature = "console")]
 pub(crate) fn read_external(path: &Path) -> io::Result<String> {
     let bytes = input::read_caching_pipes(path, || {
         let is_stdin = input::is_stdio(path);

@@ -29,7 +29,7 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 /// Strips the byte order mark from text that was copied from the start of a file, such as a line of
 /// concatenated logs. Files themselves lose their mark when they are decoded.
-#[cfg(feature = "engines")]
+#[cfg(feature = "console")]
 pub(crate) fn without_bom(text: &str) -> &str {
     text.strip_prefix('\u{feff}').unwrap_or(text)
 }

@@ -390,7 +390,7 @@ pub mod optional_micros {
 }
 
 /// Parses a duration as Go prints it, such as `1m2.5s` or `552µs`, or with spelled-out units.
-#[cfg(feature = "engines")]
+#[cfg(feature = "console")]
 pub(crate) fn parse_go_duration(text: &str) -> Option<Duration> {
     // `humantime` panics on a sum that just overflows. No real duration has over 20 digits.
     if text.bytes().filter(u8::is_ascii_digit).count() > 20 {

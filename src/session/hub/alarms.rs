@@ -87,7 +87,7 @@ impl Hub {
         found.extend(super::other_clusters::too_small(self.nodes.all(), &self.launcher.addresses()));
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
         found.extend(super::divergence::alarms(states, voters));
-        found.extend_from_slice(self.signals.alarms());
+        found.extend_from_slice(self.analysis.alarms());
         self.alarms.merge(found, self.real_now(), now)
     }
 }

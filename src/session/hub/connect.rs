@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{Hub, nodes, other_clusters, requests};
-use crate::diagnosis::NoService;
 use crate::model::ConnectFailure;
 use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;
+use crate::session::analysis::NoService;
 
 /// How long to retry while nothing listens at any address, in case the nodes are just starting.
 const NO_LISTENER_TIMEOUT: Duration = Duration::from_secs(1);

@@ -9,10 +9,7 @@ use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
 use super::Hub;
-use crate::diagnosis;
-use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ForecastEvaluation, Observation, OperationId, PastForecast,
-};
+use crate::model::{Answer, ClusterEvent, ClusterEventKind, Observation, OperationId};
 use crate::raft::Index;
 use crate::util::time::ClusterTime;
 
@@ -119,7 +116,7 @@ impl Hub {
         if let ClusterEventKind::Node { node, event } = &kind
             && self.capabilities.owns_cluster
         {
-            for lost in self.elections.record(*node, event, &self.publisher.latest().members) {
+            for lost in self.analysis.count_votes(*node, event, &self.publisher.latest().members) {
                 self.emit_at(at, lost);
             }
         }
@@ -130,28 +127,18 @@ impl Hub {
         self.emit_at(self.clock.cluster_now().0, kind);
     }
 
-    /// Emits an event with the forecast for an operation, or with whether the forecast was right.
-    pub(super) fn emit_forecast(&mut self, past: &PastForecast) {
-        let was_correct = match past.result {
-            Some(ForecastEvaluation::Correct { .. }) => Some(true),
-            Some(ForecastEvaluation::Wrong { .. }) => Some(false),
-            Some(ForecastEvaluation::Inconclusive(_)) | None => None,
-        };
-        self.emit(ClusterEventKind::Forecast { message: diagnosis::describe_past_forecast(past), was_correct });
-    }
-
     pub(super) fn emit_at(&mut self, at: ClusterTime, kind: ClusterEventKind) {
         self.events.last_number += 1;
         self.busy_at = self.clock.now();
         let event = Arc::new(ClusterEvent { number: self.events.last_number, at, kind });
-        self.publisher.record_event(&event);
+        self.analysis.record_event(&event);
         self.record_early_event(&event);
         self.events.send_event(event);
     }
 
     pub(super) fn answer(&mut self, id: OperationId, answer: Answer) {
         if matches!(answer, Answer::Refused { .. }) {
-            self.publisher.cancel_forecast(id);
+            self.analysis.cancel_forecast(id);
         }
         let sent = self.events.sender.try_send(Observation::Answered { id, answer });
         if let Err(TrySendError::Full(Observation::Answered { answer, .. })) = sent {

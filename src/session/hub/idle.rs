@@ -11,8 +11,8 @@ use futures_util::future::select_all;
 use tokio::sync::mpsc;
 
 use super::{Hub, URGENT_VIEW_INTERVAL, VIEW_INTERVAL};
-use crate::diagnosis;
 use crate::model::{Hosting, Pace, Request};
+use crate::session::analysis;
 use crate::session::handle::has_answered;
 use crate::transport::net::BoxFuture;
 use crate::util::time::ClusterDuration;
@@ -47,7 +47,7 @@ impl Hub {
             return POLL_INTERVAL;
         }
         let is_quiet =
-            view.pace.is_slow() && self.clock.now() >= self.busy_at + IDLE_AFTER && diagnosis::is_quiet(&view);
+            view.pace.is_slow() && self.clock.now() >= self.busy_at + IDLE_AFTER && analysis::is_quiet(&view);
         if is_quiet { QUIET_DEMO_INTERVAL } else { VIEW_INTERVAL }
     }
 
@@ -59,7 +59,8 @@ impl Hub {
             return None;
         }
         let changed: Vec<_> = self.nodes.all().iter().map(|node| node.handle.changed()).collect::<Option<_>>()?;
-        if changed.is_empty() || !diagnosis::is_idle(&self.publisher.latest()) {
+        let view = self.publisher.latest();
+        if changed.is_empty() || view.pace != Pace::REAL || !analysis::is_quiet(&view) {
             self.busy_at = self.clock.now();
             return None;
         }

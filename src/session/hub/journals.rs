@@ -157,11 +157,10 @@ impl Hub {
                 // `requested` and now. If the node's reading falls in that range, assume
                 // that the two clocks agree.
                 let read_at = UnixTime::from_micros(part.now_unix_us).max(requested).min(self.clock.unix_time());
-                self.publisher.history_mut().add_journal(node, *part, read_at, self.journals.began_unix);
-                self.signals.invalidate();
+                self.analysis.add_journal(node, *part, read_at, self.journals.began_unix);
             }
             Ok(ControlReply::Refused { code: RefusalCode::Unsupported, .. }) => {
-                self.publisher.history_mut().mark_journal_missing(node);
+                self.analysis.mark_journal_missing(node);
             }
             // The node is down or busy, so retry later.
             Ok(_) | Err(_) => {

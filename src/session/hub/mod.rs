@@ -38,7 +38,6 @@ pub(crate) mod rollback;
 mod rules;
 mod safety;
 mod sessions;
-mod signals;
 mod steering;
 mod targets;
 #[cfg(test)]
@@ -53,10 +52,10 @@ use tokio::time::Instant;
 
 pub(crate) use self::rules::RuleChoice;
 use super::Guard;
+use super::analysis::Analysis;
 use super::clock::SessionClock;
 use super::launcher::{Launcher, ProcessControl};
 use super::past_file::PastFile;
-use crate::diagnosis::LostElections;
 use crate::machine::{self, CommandSet};
 use crate::model::exchange::SubscriptionLevel;
 use crate::model::request::ControlRequest;
@@ -83,7 +82,6 @@ use remote_messages::RemoteMessages;
 use requests::Continuations;
 use rollback::Rollback;
 use safety::SafetyMonitor;
-use signals::Signals;
 use steering::NodeClocks;
 use view::Publisher;
 
@@ -165,14 +163,13 @@ pub(crate) struct Hub {
     load: Option<Load>,
     node_clocks: NodeClocks,
     rules: rules::Rules,
-    elections: LostElections,
     pending: PendingOperations,
     continuations: Continuations,
     journals: Journals,
     /// Each backup holds a clone of this while it runs.
     backup_token: Arc<()>,
     alarms: AlarmLog,
-    signals: Signals,
+    analysis: Analysis,
     safety: SafetyMonitor,
     rollback: Arc<Rollback>,
     remote_messages: RemoteMessages,
@@ -214,7 +211,7 @@ impl Hub {
                 Arc::clone(&rollback),
                 nodes.all().iter().all(|node| node.handle.capabilities().sessions),
             ),
-            signals: Signals::new(&config, clock.unix_time()),
+            analysis: Analysis::new(&config, clock.unix_time()),
             fault_duration: config.fault_duration,
             config,
             launcher,
@@ -225,7 +222,6 @@ impl Hub {
             reported_faults: ReportedFaults::default(),
             load: None,
             node_clocks: NodeClocks::new(),
-            elections: LostElections::default(),
             pending: PendingOperations::default(),
             continuations: Continuations::new(),
             journals,
@@ -329,7 +325,7 @@ impl Hub {
         }
         let message = self.launcher.shutdown().await;
         self.publish();
-        self.signals.save().await;
+        self.analysis.save().await;
         self.events.try_answer(id, Answer::Done(message));
     }
 
@@ -342,7 +338,7 @@ impl Hub {
             }
         }
         let Taken { events, missed, readings } = self.nodes.take_events(self.clock.cluster_now().0);
-        let has_readings = self.signals.receive(readings);
+        let has_readings = self.analysis.receive(readings);
         self.events.record_missed(missed);
         lock(self.safety.checker()).record_missed(missed);
         let ends_step = self.ends_step(&events);

@@ -22,6 +22,7 @@ use crate::model::{
     Target, policy,
 };
 use crate::raft::{NodeId, format_node_ids};
+use crate::session::analysis;
 use crate::util::mutants::mutant;
 
 /// The timeout for a leadership transfer. It is long because the leader measures its own deadline
@@ -49,11 +50,13 @@ impl Hub {
         let allowed = self.check_allowed(&operation);
         // Make no forecast for an external engine. Checking a forecast against the outcome requires
         // node events, which such engines do not report.
-        if allowed.is_ok() && !is_client && !self.publisher.latest().is_polled() {
-            let expected = self.publisher.begin_forecast(id, &operation);
-            if let Some(past) = expected {
-                self.emit_forecast(&past);
-            }
+        let view = self.publisher.latest();
+        if allowed.is_ok()
+            && !is_client
+            && !view.is_polled()
+            && let Some(forecast) = self.analysis.begin_forecast(id, &view, &operation)
+        {
+            self.emit(forecast);
         }
         let begun = allowed.and_then(|()| self.begin(id, operation, timeout, fault_ttl));
         match begun {
@@ -229,7 +232,7 @@ impl Hub {
         self.members().check_member(to)?;
         // A native leader chooses its successor itself.
         let view = self.publisher.latest();
-        let to = if view.is_polled() { to.or_else(|| crate::diagnosis::best_successor(&view)) } else { to };
+        let to = if view.is_polled() { to.or_else(|| analysis::best_successor(&view)) } else { to };
         let requests: Vec<AddressedRequest> = self
             .members()
             .targets(Target::Leader)?

@@ -9,7 +9,6 @@ use super::availability::is_down;
 use super::conditions::{self, Wait};
 use super::crashes::TimedCrash;
 use super::{Hub, VIEW_INTERVAL};
-use crate::diagnosis;
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
@@ -17,6 +16,7 @@ use crate::model::{
     Topic, narrate,
 };
 use crate::raft::{Epoch, Index, NodeId, format_node_ids};
+use crate::session::analysis;
 use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::{duration, exact_duration};
 
@@ -155,7 +155,7 @@ impl Hub {
     /// Asks raft-tui's own running nodes for their states, so that a pending operation need not wait for their next reports.
     pub(super) fn ask_for_reports(&self) {
         let view = self.publisher.latest();
-        // A stopped node answers nothing, and virtual time costs nothing.
+        // A stopped node answers nothing, and an exact simulation must not depend on what is asked.
         if view.stopped || self.capabilities.simulation.is_yes() {
             return;
         }
@@ -209,14 +209,7 @@ impl Hub {
             let view = self.publisher.latest();
             let answer = match topic {
                 None => Answer::Status(view),
-                Some(topic) => {
-                    let diagnosis = diagnosis::diagnose(&view, None).about(&view, topic);
-                    let why = diagnosis::report::why::WhyDocument::new(&view, None, topic, &diagnosis);
-                    match diagnosis.reason.refusal() {
-                        Some(code) => Answer::Refused { code, message: why.message() },
-                        None => Answer::Done(why.line()),
-                    }
-                }
+                Some(topic) => analysis::why(&view, topic),
             };
             self.answer(id, answer);
         }

@@ -9,37 +9,22 @@ use tokio::time::Instant;
 
 use super::alarms::mark_halted;
 use super::{Hub, divergence};
-use crate::diagnosis::{ForecastTracker, HistoryTracker, IncidentTracker, MemberChanges};
-use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterView, NodeView, Operation, OperationId, PastForecast, RunState, SafetyView,
-    SessionView,
-};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, SafetyView, SessionView};
+use crate::session::analysis::Inferred;
 
 /// The view is published at least this often, so that the displayed ages keep advancing.
 const VIEW_AGE_MAX: Duration = Duration::from_millis(500);
 
-/// Holds the published view, and the history and forecasts that are added to each new one.
+/// Holds the published view.
 pub(super) struct Publisher {
     sender: watch::Sender<Arc<ClusterView>>,
     published_at: Instant,
     version: u64,
-    history: HistoryTracker,
-    incidents: IncidentTracker,
-    members: MemberChanges,
-    score: ForecastTracker,
 }
 
 impl Publisher {
     pub(super) fn new(now: Instant) -> Self {
-        Self {
-            sender: watch::Sender::new(Arc::default()),
-            published_at: now,
-            version: 0,
-            history: HistoryTracker::default(),
-            incidents: IncidentTracker::default(),
-            members: MemberChanges::default(),
-            score: ForecastTracker::default(),
-        }
+        Self { sender: watch::Sender::new(Arc::default()), published_at: now, version: 0 }
     }
 
     pub(super) fn latest(&self) -> Arc<ClusterView> {
@@ -53,25 +38,6 @@ impl Publisher {
     /// Returns whether the view is old enough to be republished even if nothing has changed.
     pub(super) fn is_stale(&self, now: Instant) -> bool {
         now.saturating_duration_since(self.published_at) >= VIEW_AGE_MAX
-    }
-
-    pub(super) const fn history_mut(&mut self) -> &mut HistoryTracker {
-        &mut self.history
-    }
-
-    pub(super) fn record_event(&mut self, event: &ClusterEvent) {
-        self.history.record_event(event);
-        self.score.record_event(event);
-    }
-
-    /// Predicts the effect of an operation, so that later views can score the prediction.
-    pub(super) fn begin_forecast(&mut self, id: OperationId, operation: &Operation) -> Option<PastForecast> {
-        self.score.start(id, &self.sender.borrow(), operation)
-    }
-
-    /// Withdraws the forecast of an operation that was refused.
-    pub(super) fn cancel_forecast(&mut self, id: OperationId) {
-        self.score.cancel(id);
     }
 }
 
@@ -90,22 +56,13 @@ impl Hub {
     /// Adds the history and the findings to a new view, and reports what has changed.
     fn analyze(&mut self, view: &mut ClusterView) {
         // The records of incidents are made from these events. At shutdown, the nodes would seem to crash.
-        for ClusterEvent { at, kind, .. } in self.publisher.incidents.update(view) {
+        for ClusterEvent { at, kind, .. } in self.analysis.find_incidents(view) {
             if !self.ended {
                 self.emit_at(at, kind);
             }
         }
-        if let Some(outage) = self.publisher.history.record_view(view) {
-            self.emit_at(outage.ended.unwrap_or(view.now), ClusterEventKind::Outage(outage.outage(view.now)));
-        }
-        if let Some(past) = self.publisher.score.record_view(view) {
-            self.emit_forecast(&past);
-        }
-        // The console reports its own changes to the members of a cluster that it started.
-        if !self.capabilities.owns_cluster {
-            for event in self.publisher.members.update(view) {
-                self.emit(event);
-            }
+        for Inferred { at, kind } in self.analysis.record_view(view, self.capabilities.owns_cluster) {
+            self.emit_at(at, kind);
         }
     }
 
@@ -180,17 +137,16 @@ impl Hub {
                 lockout,
                 console_bytes_per_second: self.nodes.bytes_per_second(self.clock.now()),
             },
-            history: self.publisher.history.so_far(),
+            history: self.analysis.history(),
             forecast_log: Arc::default(),
             limits: self.config.limits,
             doubts: BTreeMap::new(),
             rules: self.rules.current(),
             coverage: None,
         };
-        if !self.config.is_client && self.signals.update(&view) {
+        if !self.config.is_client && self.analysis.evaluate_signals(&mut view) {
             self.nodes.all().iter().for_each(|node| node.handle.watch_closely());
         }
-        view.coverage = self.signals.coverage();
         view.alarms = self.collect_alarms(&states, view.members.voters(), now);
         mark_halted(&mut view.nodes, &view.alarms);
         self.add_safety(&mut view);

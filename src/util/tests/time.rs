@@ -55,7 +55,7 @@ fn arithmetic_on_extreme_times_saturates() {
 }
 
 #[test]
-#[cfg(feature = "engines")]
+#[cfg(feature = "console")]
 fn go_durations_parse_exactly() {
     let nanos = |text| crate::util::time::parse_go_duration(text).map(|duration| duration.as_nanos());
     for (text, expected) in [

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use super::HubConfig;
 use crate::diagnosis::signals::{self, SignalHistory};
 use crate::model::coverage::Coverage;
 use crate::model::signal::{Reading, SignalTable};
 use crate::model::{Alarm, Cause, ClusterView};
 use crate::raft::NodeId;
+use crate::session::hub::HubConfig;
 use crate::session::past_file::PastFile;
 use crate::util::time::UnixTime;
 
@@ -44,7 +44,7 @@ impl Signals {
         Self {
             table: config.signals,
             file: config.past_file.clone().filter(|_| config.reads_journals),
-            past: config.past_file.as_ref().map(PastFile::load).unwrap_or_default(),
+            past: config.past_file.as_ref().map(PastFile::load::<SignalHistory>).unwrap_or_default(),
             began,
             unrecorded: Vec::new(),
             evaluated_at: UnixTime::ZERO,
