@@ -98,7 +98,7 @@ impl StateMachine for Locks {
             return self.held.len().to_string().into();
         }
         let lock = self.held.get(&*String::from_utf8_lossy(name));
-        lock.map(|lock| format!("{} {}", lock.owner, lock.fencing_token).into()).unwrap_or_default()
+        lock.map_or_default(|lock| format!("{} {}", lock.owner, lock.fencing_token).into())
     }
 
     fn snapshot(&self) -> Frozen {

@@ -311,7 +311,7 @@ pub(super) fn with_flags_for_words(mut line: Vec<OsString>) -> Vec<OsString> {
 /// Corrects clap's tips for an unknown flag. Clap suggests any flag that shares a few letters with
 /// it, and also to pass it as a value after `--`.
 pub(super) fn with_flag_hint(mut error: clap::Error, root: &Command, line: &[OsString]) -> clap::Error {
-    let typed = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let typed = error.get(ContextKind::InvalidArg).map_or_default(ToString::to_string);
     let (ErrorKind::UnknownArgument, Some(typed)) = (error.kind(), typed.strip_prefix("--")) else { return error };
     let mut command = root;
     for word in line.iter().skip(1) {

@@ -385,7 +385,7 @@ fn print_top_level(error: &clap::Error, command: &clap::Command, line: &[OsStrin
 fn explain_invalid_number(error: clap::Error) -> clap::Error {
     let is_invalid_number =
         std::error::Error::source(&error).is_some_and(<dyn std::error::Error>::is::<std::num::ParseIntError>);
-    let context = |kind| error.get(kind).map(ToString::to_string).unwrap_or_default();
+    let context = |kind| error.get(kind).map_or_default(ToString::to_string);
     let value = context(ContextKind::InvalidValue);
     let arg = context(ContextKind::InvalidArg);
     if error.kind() != ErrorKind::ValueValidation || !is_invalid_number {
@@ -404,7 +404,7 @@ fn blame_variable(mut error: clap::Error, line: &[OsString]) -> clap::Error {
         let below = || command.get_subcommands().find_map(|command| variable(command, flag));
         local.map(|name| name.to_string_lossy().into_owned()).or_else(below)
     }
-    let about = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let about = error.get(ContextKind::InvalidArg).map_or_default(ToString::to_string);
     let flag = about.split(' ').next().unwrap_or_default();
     let is_written = |word: &OsString| word.to_string_lossy().split('=').next() == Some(flag);
     if let Some(name) = flag.strip_prefix("--").and_then(|flag| variable(&Arguments::command(), flag))

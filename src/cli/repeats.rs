@@ -80,7 +80,7 @@ impl EventCollapser {
             | ClusterEventKind::LostElection { .. }
             | ClusterEventKind::Outage(_) => None,
         };
-        let mut lines = node.map(|node| self.end(Some(node))).unwrap_or_default();
+        let mut lines = node.map_or_default(|node| self.end(Some(node)));
         lines.push(line);
         lines
     }

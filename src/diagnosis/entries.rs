@@ -134,7 +134,7 @@ pub(crate) fn find_anomalies(view: &ClusterView) -> Vec<LogAnomaly> {
                 all.push(LogAnomaly { from, to, node: node.id, is_conflict });
             }
         };
-        let conflicts = others.map(|leader| conflicts(node, leader)).unwrap_or_default();
+        let conflicts = others.map_or_default(|leader| conflicts(node, leader));
         let agreed = conflicts.first().map_or(status.last.index.0, |(from, _)| from - 1);
         for (from, to) in conflicts {
             add(from, to, true);

@@ -350,7 +350,7 @@ impl ProcessControl for LocalCluster {
             let log = std::fs::read(self.directory.path().join(format!("{id}.log"))).unwrap_or_default();
             let last =
                 log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
-            let last = last.map(|line| format!(": {}", clip(&sanitize(line), 300))).unwrap_or_default();
+            let last = last.map_or_default(|line| format!(": {}", clip(&sanitize(line), 300)));
             let reason = format!("{} exited with {status}{last}", self.info.name);
             self.processes.get_mut(&id)?.state = Some(RunState::Halted { reason });
             Some((id, String::new()))

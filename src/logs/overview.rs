@@ -86,7 +86,7 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
     let others = others(report);
     screen.left_out += others.len().saturating_sub(OTHERS_MAX);
     let quotes = others.iter().take(OTHERS_MAX).map(|it| {
-        let time = clock.span(it.last_at, it.last_at).map(|time| format!(" at {time}")).unwrap_or_default();
+        let time = clock.span(it.last_at, it.last_at).map_or_default(|time| format!(" at {time}"));
         vec![cite(&format!("    {}{time}: {}", it.member, it.text), it.count, &it.file, it.line)]
     });
     screen.add(Some("Also logged, which need not be a fault:"), quotes, ROWS - 1);

@@ -27,7 +27,7 @@ pub(super) fn summary(report: &Report, cluster: &Cluster) -> Vec<String> {
         Some(last) if last.end.is_none() => lines.push(format!("The last leader was {}.", last.leader)),
         // Only the winner of an election need log it.
         Some(last) if cluster.logged.len() > 1 => {
-            lines.push(format!("These logs show no successor to {}.", last.leader))
+            lines.push(format!("These logs show no successor to {}.", last.leader));
         }
         _ => {}
     }

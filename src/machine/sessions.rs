@@ -338,7 +338,7 @@ fn cost_bytes(cached: &KeptReply) -> u64 {
 fn session_hash(id: u64, session: &Session) -> u128 {
     let mut bytes = [0; 32];
     let numbers = [id, session.active_at, session.active_us, session.unanswered];
-    for (slot, number) in bytes.chunks_exact_mut(8).zip(numbers) {
+    for (slot, number) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(numbers) {
         slot.copy_from_slice(&number.to_le_bytes());
     }
     xxh3_128(&bytes)

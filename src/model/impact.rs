@@ -209,7 +209,7 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
     if let Operation::Link { links, rule } = operation {
         return vec![(*links, *rule)];
     }
-    let cut = after(view, operation).map(|after| after.cut).unwrap_or_default();
+    let cut = after(view, operation).map_or_default(|after| after.cut);
     cut.into_iter().map(|(from, to)| (Links::One { from, to }, CUT)).collect()
 }
 

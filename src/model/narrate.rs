@@ -261,13 +261,13 @@ fn client_outcome(
     match outcome {
         ClientOutcome::Applied { position, reply } => {
             let reply = commands.describe_reply(reply);
-            let entry = position.index.non_zero().map(|index| format!("entry {index} of ")).unwrap_or_default();
+            let entry = position.index.non_zero().map_or_default(|index| format!("entry {index} of "));
             format!("{reply} ({entry}term {}, after {took})", position.term)
         }
         ClientOutcome::Value { index, reply } => {
             let reply = commands.describe_reply(reply);
             let from = node.map_or_else(String::new, |node| format!(" from {node}"));
-            let entry = index.non_zero().map(|index| format!(" at entry {index}")).unwrap_or_default();
+            let entry = index.non_zero().map_or_default(|index| format!(" at entry {index}"));
             format!("{reply} (read{from}{entry}, after {took})")
         }
         ClientOutcome::NotApplied { reason } | ClientOutcome::ReadFailed { reason } => {

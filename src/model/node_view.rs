@@ -478,7 +478,7 @@ impl NodeView {
     /// Creates the view of a native node from its latest report, if there is one.
     #[must_use]
     pub fn new(id: NodeId, run_state: RunState, native: Option<NativeReport>) -> Self {
-        let report = native.as_ref().map(NodeReport::from).unwrap_or_default();
+        let report = native.as_ref().map_or_default(NodeReport::from);
         Self { native: native.map(Box::new), ..Self::from_report(id, run_state, report) }
     }
 
@@ -510,7 +510,7 @@ impl NodeView {
     }
 
     pub(crate) fn indirect(&self) -> IndirectEvidence {
-        self.connection.as_ref().map(|connection| connection.indirect).unwrap_or_default()
+        self.connection.as_ref().map_or_default(|connection| connection.indirect)
     }
 
     #[must_use]

@@ -117,7 +117,7 @@ impl Raft {
             commit: Index::ZERO,
             stream: KEEP_ALIVE,
             round: leader.round,
-            your_epoch: leader.progress.get(&peer).map(|progress| progress.epoch).unwrap_or_default(),
+            your_epoch: leader.progress.get(&peer).map_or_default(|progress| progress.epoch),
             applied: None,
         });
         self.send(peer, message);

@@ -76,7 +76,7 @@ pub(crate) trait Launcher: Send + 'static {
 impl dyn Launcher {
     /// Returns the nodes that this launcher has started.
     pub(super) fn nodes(&self) -> Vec<NodeId> {
-        self.process_status().map(ProcessStatus::nodes).unwrap_or_default()
+        self.process_status().map_or_default(ProcessStatus::nodes)
     }
 
     /// Returns whether this launcher has started the node, and the node has not exited.

@@ -75,7 +75,7 @@ pub(crate) fn classify(found: &Recovered, data_dir: &Path) -> Result<Age, Storag
 }
 
 fn last_epoch(data_dir: &Path) -> Result<Epoch, StorageError> {
-    Ok(PeerStores::open(data_dir)?.incarnations().last().map(|run| run.epoch).unwrap_or_default())
+    Ok(PeerStores::open(data_dir)?.incarnations().last().map_or_default(|run| run.epoch))
 }
 
 /// Opens a store for a start of its node.

@@ -227,7 +227,7 @@ impl<R: Receivers> Traffic<R> {
     /// Returns the counters for messages of `kind` on the link from `from` to `to`.
     #[cfg(test)]
     pub(super) fn link_counts(&self, from: NodeId, to: NodeId, kind: MessageKind) -> Counts {
-        self.links.get(&(from, to)).map(|link| link.counts[kind as usize]).unwrap_or_default()
+        self.links.get(&(from, to)).map_or_default(|link| link.counts[kind as usize])
     }
 
     /// Returns the sender, receiver and total counters of each link that has carried a message.

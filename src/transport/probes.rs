@@ -321,7 +321,7 @@ impl Prober {
             peer,
             due_since: ClusterTime::from_micros(self.due_since_us),
             last_received: self.arrivals.map(|arrivals| ClusterTime::from_micros(arrivals.newest_at_us)),
-            lost_from: self.arrivals.map(|arrivals| arrivals.lost(now_us)).unwrap_or_default(),
+            lost_from: self.arrivals.map_or_default(|arrivals| arrivals.lost(now_us)),
             lost_to: self.lost_to,
             round_trip: self.round_trip_us.map(ClusterDuration::from_micros),
             clock: self.clock.map(|(clock, _)| clock),

@@ -66,8 +66,7 @@ pub(crate) fn forecast(
     if let Supported::No(reason) = policy::support_for(&operation, &capabilities) {
         return Some(Err(reason.to_owned()));
     }
-    let expected =
-        diagnosis::forecast(view, &operation).map(|it| safe(&diagnosis::brief_forecast(&it))).unwrap_or_default();
+    let expected = diagnosis::forecast(view, &operation).map_or_default(|it| safe(&diagnosis::brief_forecast(&it)));
     if let Operation::Members(change) = &operation {
         let plan = MemberPlan::of(view, change).map_err(|refused| safe(&refused.message));
         return Some(plan.map(|plan| format!("{}; {expected}", plan.tolerance())));

@@ -121,7 +121,7 @@ impl Requester {
                 connected.ok().and_then(|connected| connected.clone())
             }
             Ok(refusal) = self.refusal.wait_for(|it| it.as_ref().is_some_and(|it| it.code == RefusalCode::Busy)) => {
-                let reason = refusal.as_ref().map(|refusal| refusal.message.clone()).unwrap_or_default();
+                let reason = refusal.as_ref().map_or_default(|refusal| refusal.message.clone());
                 return (op, OperationOutcome::Fail { code: RefusalCode::Busy, reason });
             }
             () = self.end.requested() => None,

@@ -157,7 +157,7 @@ pub(crate) fn run(arguments: &ContextArguments, path: &Path, out: &mut dyn Write
             }
             check_cluster(&cluster)?;
             engine.route.check_savable()?;
-            let place = engine.route.pin(&mut cluster)?.map(|found| format!(" for {found}")).unwrap_or_default();
+            let place = engine.route.pin(&mut cluster)?.map_or_default(|found| format!(" for {found}"));
             cluster.access = access.or(cluster.access);
             cluster.name = console.clone().or(cluster.name);
             cluster.production = production.unwrap_or(cluster.production);

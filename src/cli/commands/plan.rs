@@ -256,8 +256,8 @@ fn print(
     reason: Option<&str>,
     out: &mut dyn Write,
 ) -> std::io::Result<()> {
-    let reason = reason.map(|reason| format!(" ({})", sanitize_str(reason))).unwrap_or_default();
-    let place = kube_cluster.map(|cluster| format!(" in {cluster}")).unwrap_or_default();
+    let reason = reason.map_or_default(|reason| format!(" ({})", sanitize_str(reason)));
+    let place = kube_cluster.map_or_default(|cluster| format!(" in {cluster}"));
     writeln!(
         out,
         "Plan for {}{place}{reason}:{}",

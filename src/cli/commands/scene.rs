@@ -127,7 +127,7 @@ pub(crate) fn run(arguments: &SceneArguments, out: &mut dyn Write) -> anyhow::Re
         SceneAction::List => {
             for (name, text) in catalog::SCENES {
                 let scene = parse(Path::new(name), text)?;
-                let paper = scene.paper.map(|paper| format!(" ({paper})")).unwrap_or_default();
+                let paper = scene.paper.map_or_default(|paper| format!(" ({paper})"));
                 writeln!(
                     out,
                     "{name:<14}{}{}",

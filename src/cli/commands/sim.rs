@@ -194,7 +194,7 @@ impl SimArguments {
 
     /// Returns the command line that reproduces a run.
     fn replay(&self, seed: u64, limits: &Limits) -> String {
-        let profile = self.profile().to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
+        let profile = self.profile().to_possible_value().map_or_default(|value| value.get_name().to_owned());
         let mut words = vec![format!("raft-tui sim --seed {seed} --profile {profile}")];
         let Limits { nodes, events, clients, operations, keep } = limits;
         let numbers = [("nodes", nodes), ("events", events), ("clients", clients), ("operations", operations)];
@@ -528,7 +528,7 @@ fn print_shrunk(arguments: &SimArguments, out: &mut dyn Write, seed: u64, shrunk
             "events": shrunk.report.events, "replay": replay});
         return writeln!(out, "{line}");
     }
-    let what = shrunk.report.violation.as_ref().map(|(violation, _)| violation.to_string()).unwrap_or_default();
+    let what = shrunk.report.violation.as_ref().map_or_default(|(violation, _)| violation.to_string());
     writeln!(
         out,
         "seed {seed} with {} faults and {} events ({} runs): {what}",
@@ -611,7 +611,7 @@ pub(crate) fn run_dashboard(arguments: &SimArguments) -> anyhow::Result<Exit> {
         Ok((session, guard))
     };
     let exit = show.run(None, start, || None);
-    let runs = runs.get().map(|runs| lock(runs).clone()).unwrap_or_default();
+    let runs = runs.get().map_or_default(|runs| lock(runs).clone());
     for (position, (branch, run)) in runs.iter().enumerate() {
         let what = if position == 0 { "to replay this run".to_owned() } else { format!("to replay branch {branch}") };
         // A failure to write to standard error cannot be reported.

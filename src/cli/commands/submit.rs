@@ -95,7 +95,7 @@ fn parse(
     via: Option<NodeId>,
     words: &[String],
 ) -> Result<Operation, GrammarError> {
-    let via = via.map(|via| format!("via {via} ")).unwrap_or_default();
+    let via = via.map_or_default(|via| format!("via {via} "));
     Grammar::new(commands).parse(&format!("{verb} {via}{}", commands.join_words(words)))
 }
 

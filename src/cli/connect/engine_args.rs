@@ -309,8 +309,7 @@ pub fn options(cluster: &ClusterContext, scheme: Scheme, mut addresses: Vec<Stri
     let options = EngineOptions {
         fallback_addresses: preset
             .filter(|_| !cluster.no_discover)
-            .map(|preset| (preset.fallback_addresses)())
-            .unwrap_or_default(),
+            .map_or_default(|preset| (preset.fallback_addresses)()),
         addresses,
         dialer: by_client,
         tls: engine_tls::for_endpoints(cluster, scheme, &profile).map_err(|error| explain_preset(error, preset))?,

@@ -438,7 +438,7 @@ impl NodeStatus {
                 left_us: database.time_to_quota().map(Number::micros),
             }),
             sources: vitals.polling.as_ref().map(|polling| polling.sources.iter().map(source).collect()),
-            native: node.native.as_deref().map(NativeStatus::of).unwrap_or_default(),
+            native: node.native.as_deref().map_or_default(NativeStatus::of),
         }
     }
 }

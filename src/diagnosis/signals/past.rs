@@ -263,6 +263,6 @@ impl SignalHistory {
     }
 
     pub(super) fn restarts(&self, node: &NodeView, now: UnixTime) -> Events {
-        self.members.get(&engine_id(node)).map(|member| member.restarts.events(now)).unwrap_or_default()
+        self.members.get(&engine_id(node)).map_or_default(|member| member.restarts.events(now))
     }
 }

@@ -50,7 +50,7 @@ fn forecast_names_possible_leaders_write_impact_and_remedy_per_fault() {
         ("member remove n1", "go-on", "n3", ""),
     ] {
         let forecast = forecast_for(&view, line).unwrap_or_else(|| panic!("{line} changes something"));
-        let undone = forecast.remedy.as_ref().map(grammar::print).unwrap_or_default();
+        let undone = forecast.remedy.as_ref().map_or_default(grammar::print);
         let found = (forecast.writes.name(), names(&forecast.can_lead), undone);
         assert_eq!(found, (writes, can_lead.to_owned(), remedy.to_owned()), "{line}");
     }

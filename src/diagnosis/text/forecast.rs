@@ -87,7 +87,7 @@ pub(crate) fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> Stri
 
 /// Predicts and describes the effect of an operation. The text is empty if nothing would change.
 pub(crate) fn describe_expected_effect(view: &ClusterView, operation: &Operation) -> String {
-    forecast(view, operation).map(|forecast| describe_forecast(view, &forecast)).unwrap_or_default()
+    forecast(view, operation).map_or_default(|forecast| describe_forecast(view, &forecast))
 }
 
 fn describe_observation(observed: &ObservedOutcome, forecast: &Forecast) -> String {

@@ -131,8 +131,7 @@ fn spawn(journal: &Path, arguments: &[String], stdio: fn() -> Stdio) -> Result<C
 fn failure(journal: &Path, logged: usize, arguments: &[String], problem: &str) -> String {
     let log = fs::read(journal.with_extension("log")).unwrap_or_default();
     let last = log.get(logged..).unwrap_or_default().rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty());
-    let last =
-        last.map(|line| format!(": {}", clip(&redact::secrets(&sanitize(line.trim_ascii())), 200))).unwrap_or_default();
+    let last = last.map_or_default(|line| format!(": {}", clip(&redact::secrets(&sanitize(line.trim_ascii())), 200)));
     format!("`{}` {problem}{last}", print(arguments))
 }
 

@@ -117,7 +117,7 @@ impl ListItem {
     }
 
     fn to_text(&self) -> String {
-        self.label.map(|label| format!("{label:<8} ")).unwrap_or_default() + &inline_text(&self.content)
+        self.label.map_or_default(|label| format!("{label:<8} ")) + &inline_text(&self.content)
     }
 
     fn to_markdown(&self) -> String {
@@ -195,7 +195,7 @@ impl Block {
         match self {
             Self::Heading { level, title } => format!("<h{level}>{}</h{level}>\n", inline_html(title)),
             Self::Paragraph { class, content } => {
-                let class = class.map(|class| format!(" class=\"{class}\"")).unwrap_or_default();
+                let class = class.map_or_default(|class| format!(" class=\"{class}\""));
                 format!("<p{class}>{}</p>\n", inline_html(content))
             }
             Self::List(items) => format!("<ul class=\"facts\">\n{}</ul>\n", join(items, "", ListItem::to_html)),

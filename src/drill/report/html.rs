@@ -32,7 +32,7 @@ fn stats(report: &DrillReport) -> String {
     let page = &mut html;
     for probe in &report.probes {
         let name = format!("Longest failure of {}", escape_html(&probe.name));
-        let slowest = probe.slowest.map(|took| format!("; slowest success {}", duration(took))).unwrap_or_default();
+        let slowest = probe.slowest.map_or_default(|took| format!("; slowest success {}", duration(took)));
         stat(page, &name, &text::longest_failure(probe), &(text::success_rate(probe) + &slowest));
     }
     if report.has_clients() {

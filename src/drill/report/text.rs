@@ -19,7 +19,7 @@ use crate::util::units::{duration, grouped};
 pub(super) const NOT_VERIFIED: &str = "Fault not verified";
 
 fn cluster(report: &DrillReport) -> String {
-    let context = report.context.as_ref().map(|name| format!(" (context {name})")).unwrap_or_default();
+    let context = report.context.as_ref().map_or_default(|name| format!(" (context {name})"));
     format!("{}{context}, {} {} nodes, {}", report.cluster, report.nodes, report.engine, report.hosting)
 }
 
@@ -72,7 +72,7 @@ pub(super) fn circumstances(report: &DrillReport) -> Vec<(&'static str, String)>
     }
     facts.extend(report.operator.clone().map(|operator| ("Operator", operator)));
     facts.extend(report.occasion.clone().map(|occasion| ("Reason", occasion)));
-    let began = report.at.as_ref().map(|at| format!("began {at}, ")).unwrap_or_default();
+    let began = report.at.as_ref().map_or_default(|at| format!("began {at}, "));
     facts.push(("Run", format!("{began}took {}, seed {}", duration(report.duration), report.seed)));
     facts
 }
@@ -124,7 +124,7 @@ pub(super) fn overview(report: &DrillReport) -> String {
 
 /// Describes a probe's success rate and longest failure in one line.
 pub(super) fn probe(probe: &ProbeReport) -> String {
-    let slowest = probe.slowest.map(|took| format!("; slowest success: {}", duration(took))).unwrap_or_default();
+    let slowest = probe.slowest.map_or_default(|took| format!("; slowest success: {}", duration(took)));
     format!("{}: {}; longest failure: {}{slowest}", probe.name, success_rate(probe), longest_failure(probe))
 }
 

@@ -167,7 +167,7 @@ impl Runner<'_> {
         if let Some(cluster) =
             cluster.as_ref().filter(|name| **name != view.name && Some(*name) != self.settings.context.as_ref())
         {
-            let context = self.settings.context.as_ref().map(|name| format!(" (context `{name}`)")).unwrap_or_default();
+            let context = self.settings.context.as_ref().map_or_default(|name| format!(" (context `{name}`)"));
             return refused(format!(
                 "the drill is restricted to the cluster `{cluster}`, but this is `{}`{context}",
                 view.name

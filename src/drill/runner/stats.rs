@@ -74,7 +74,7 @@ impl StepStats {
     pub(super) fn observe_stall(&mut self, view: &ClusterView) {
         let verdict = diagnosis::verdict(view);
         // A drill runs in real time, so the times of all verdicts can be compared.
-        let waited = verdict.displayed_us().map(ClusterDuration::from_micros).unwrap_or_default();
+        let waited = verdict.displayed_us().map_or_default(ClusterDuration::from_micros);
         // The later stages of an election end the stall, and say nothing about its cause.
         let is_worse = self.worst.as_ref().is_none_or(|(worst, _)| waited >= *worst && !diagnosis::is_electing(view));
         if !verdict.is_healthy() && is_worse {

@@ -126,7 +126,7 @@ fn verdict(report: &StepReport, blind_spots: &[BlindSpot]) -> Finding {
         );
     }
     if let Some(result) = results.find(|result| result.status == ConditionStatus::Unknown) {
-        let cause = blind_spots.first().map(|spot| format!(": {}", spot.reason)).unwrap_or_default();
+        let cause = blind_spots.first().map_or_default(|spot| format!(": {}", spot.reason));
         return Finding::new(
             DrillVerdict::Inconclusive,
             format!("`{}` could not be evaluated{cause}", result.condition),

@@ -56,7 +56,7 @@ pub(crate) async fn rehearse(session: Session, scenes: Arc<Vec<Scene>>) -> Resul
         let has_stayed = is_done && done_at.get_or_insert_with(Instant::now).elapsed() >= HOLD_TIME;
         let is_late = began.elapsed() > STEP_TIMEOUT;
         if let Some(reason) = show.error.clone().or_else(|| is_late.then(|| show.wait_reason(&view))) {
-            let scene = show.scenes.get(show.scene).map(|scene| scene.title.clone()).unwrap_or_default();
+            let scene = show.scenes.get(show.scene).map_or_default(|scene| scene.title.clone());
             return Err(RehearsalError { scene, step: show.step + 1, reason });
         }
         if has_stayed && show.is_over() {

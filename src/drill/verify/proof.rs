@@ -249,7 +249,7 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
                 RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Unreachable { .. }
             ),
             halted: matches!(node.run_state, RunState::Halted { .. }).then(|| node.run_state.clone()),
-            notes: node.native.as_ref().map(|native| native.notes.clone()).unwrap_or_default(),
+            notes: node.native.as_ref().map_or_default(|native| native.notes.clone()),
             clock,
             commit: node.commit.map_or(0, |index| index.0),
             age: node.connection.as_ref().and_then(|reach| reach.age),
@@ -848,7 +848,7 @@ fn probes_since_undo((from, to): (NodeId, NodeId), measured: &Measurements) -> O
     // If the receiver has restarted, its counters began again at zero, so ignore the `early`
     // reading.
     let first = measured.early.get(&to).filter(|early| early.epoch == late.epoch);
-    let first = first.and_then(|early| early.probed.get(&from)).map(|item| item.counts).unwrap_or_default();
+    let first = first.and_then(|early| early.probed.get(&from)).map_or_default(|item| item.counts);
     Some((last.arrived.saturating_sub(first.arrived), last.sent.saturating_sub(first.sent)))
 }
 

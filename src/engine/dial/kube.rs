@@ -120,7 +120,7 @@ impl Kube {
 
     /// Returns the flags that select this cluster and namespace in a shell command.
     fn flags(&self) -> String {
-        let context = self.cluster.context().map(|name| format!("--context={} ", shell_word(name))).unwrap_or_default();
+        let context = self.cluster.context().map_or_default(|name| format!("--context={} ", shell_word(name)));
         format!("{context}-n {}", self.selector.namespace)
     }
 
@@ -219,7 +219,7 @@ impl Kube {
 
     /// Returns all names for which the certificate of the pod at `address` may be issued.
     pub fn server_names(&self, address: &str) -> Vec<String> {
-        self.pod(address).map(|pod| pod.server_names()).unwrap_or_default()
+        self.pod(address).map_or_default(|pod| pod.server_names())
     }
 
     pub fn set_server_name(&self, address: &str, name: String) {

@@ -82,7 +82,7 @@ impl FromStr for Proxy {
 
 impl fmt::Display for Proxy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let user = self.user.as_ref().map(|user| format!("{user}@")).unwrap_or_default();
+        let user = self.user.as_ref().map_or_default(|user| format!("{user}@"));
         write!(f, "{}://{user}{}", self.scheme, self.address)
     }
 }

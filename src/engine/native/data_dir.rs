@@ -183,7 +183,7 @@ impl DataDir {
     pub(super) fn former(&self, node: NodeId) -> Option<Former> {
         let known = self.stores.get(node).map(|known| Former {
             store: Some(known.store),
-            epoch: known.incarnation.map(|incarnation| incarnation.epoch).unwrap_or_default(),
+            epoch: known.incarnation.map_or_default(|incarnation| incarnation.epoch),
         });
         let was_initialized = || self.file.is_initialized(node) || (self.had_processes && node.0 <= self.nodes);
         known.or_else(|| was_initialized().then_some(Former { store: None, epoch: Epoch::ZERO }))

@@ -229,7 +229,7 @@ impl InProcessCluster {
         let commands = (spec.machine)().commands();
         let services = Arc::default();
         tokio::spawn(forward_events(observed, Arc::clone(&services), Arc::clone(&network)));
-        let later = data_dir.as_ref().map(|data_dir| data_dir.added(spec.nodes)).unwrap_or_default();
+        let later = data_dir.as_ref().map_or_default(|data_dir| data_dir.added(spec.nodes));
         let mut tasks = Self {
             spec,
             session,

@@ -87,7 +87,7 @@ impl Api {
         )
         .await
         .unwrap_or_else(|_| Err(std::io::Error::other(NO_GREETING)));
-        let unused = options.client_port.unused.as_ref().map(|it| format!("; {it}")).unwrap_or_default();
+        let unused = options.client_port.unused.as_ref().map_or_default(|it| format!("; {it}"));
         opened.map_err(|error| failed(false, format!("{address}: {error}{unused}")))
     }
 
@@ -105,7 +105,7 @@ impl Api {
     /// the subject's last sequence number. Otherwise, nothing is published and the result is
     /// `false`.
     async fn publish(&self, subject: &str, value: Option<&Bytes>, after: Option<u64>) -> Result<bool, RequestError> {
-        let headers = after.map(|seq| format!("Nats-Expected-Last-Subject-Sequence: {seq}\r\n")).unwrap_or_default();
+        let headers = after.map_or_default(|seq| format!("Nats-Expected-Last-Subject-Sequence: {seq}\r\n"));
         let body = value.map_or_else(|| b"-".to_vec(), |value| [b"+", &value[..]].concat());
         match error_of(&self.request(subject, &headers, &body).await?) {
             None => Ok(true),
@@ -184,7 +184,7 @@ impl Api {
         let mut server = Server::new(&self.cluster, &self.address);
         let before =
             server.state().await.map_err(|error| failed(false, error.message))?.and_then(|(_, state)| state.leader);
-        let body = to.as_ref().map(|to| json!({"placement": {"preferred": to}}).to_string()).unwrap_or_default();
+        let body = to.as_ref().map_or_default(|to| json!({"placement": {"preferred": to}}).to_string());
         if let Some((_, reason)) = error_of(&self.request(&subject, "", body.as_bytes()).await.map_err(advised)?) {
             return Err(failed(false, reason));
         }

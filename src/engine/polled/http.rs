@@ -445,7 +445,7 @@ impl Channel {
             return self.exchange(request, limit, time_limit).await;
         };
         let address = self.address.clone();
-        let path = request.uri().path_and_query().map(ToString::to_string).unwrap_or_default();
+        let path = request.uri().path_and_query().map_or_default(ToString::to_string);
         interceptor.intercept(&address, &path, Box::pin(self.exchange(request, limit, time_limit))).await
     }
 
@@ -574,7 +574,7 @@ impl Channel {
     /// Returns the names that may stand for this address: those of its pod, and a `listed` one by which
     /// the cluster's CA marks a server, such as `server.global.nomad`.
     fn other_names(&self, listed: &[String]) -> Vec<String> {
-        let mut names = self.dialer.kube().map(|kube| kube.server_names(&self.address)).unwrap_or_default();
+        let mut names = self.dialer.kube().map_or_default(|kube| kube.server_names(&self.address));
         for name in listed {
             if let ["server", _, domain] = name.split('.').collect::<Vec<_>>()[..]
                 && Some(domain) == self.conventions.role_domain

@@ -153,7 +153,7 @@ fn procedures(client: &Client, options: &EngineOptions) -> Vec<Procedure> {
     let step_down = client.command(options, "{leader_address}", "operator step-down");
     // The joining server makes the call to the active member, so it needs the CA too.
     let ca = options.tls.as_ref().and_then(|tls| tls.files[0].as_ref()).filter(|file| file.is_file());
-    let ca = ca.map(|file| format!(" -leader-ca-cert=@{}", absolute_shell_path(file))).unwrap_or_default();
+    let ca = ca.map_or_default(|file| format!(" -leader-ca-cert=@{}", absolute_shell_path(file)));
     let join = client.command(options, "{address}", &format!("operator raft join{ca} URL"));
     vec![
         Procedure::new(Repair::Client, client.program, None),

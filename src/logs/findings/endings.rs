@@ -102,7 +102,7 @@ impl<'a> Ending<'a> {
         });
         let errors = lines.iter().filter(|it| is_error(it) && it.is_printed && it.count_since(worked) > 0).count();
 
-        let end = lines.iter().rfind(|it| !it.is_by_supervisor).map(|it| it.latest.clone()).unwrap_or_default();
+        let end = lines.iter().rfind(|it| !it.is_by_supervisor).map_or_default(|it| it.latest.clone());
         let is_down = timelines.open(member).is_some();
         lines.drain(..lines.iter().rposition(|it| it.topic == Topic::Start).unwrap_or(0));
         lines.retain(|group| {

@@ -153,7 +153,7 @@ pub enum KvError {
 fn encode<T: Serialize>(value: &T) -> Bytes {
     // Values within this module's limits are far below the codec's limit. If encoding fails anyway,
     // the result is an empty request, which every decoder rejects.
-    codec::encode(&(FORMAT_VERSION, value)).map(Bytes::from).unwrap_or_default()
+    codec::encode(&(FORMAT_VERSION, value)).map_or_default(Bytes::from)
 }
 
 fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, KvError> {
@@ -231,7 +231,7 @@ impl KvCommand {
             // that it remains if the label is truncated.
             Self::Cas { key, expected, new } => {
                 let key = if is_number(new) { format!("{} ", word(key)) } else { String::new() };
-                format!("?{key}{}>{}", expected.as_ref().map(word).unwrap_or_default(), word(new))
+                format!("?{key}{}>{}", expected.as_ref().map_or_default(word), word(new))
             }
             Self::Delete { key } => format!("DELETE {}", word(key)),
             Self::Incr { key, delta } => format!("{}{delta:+}", word(key)),
@@ -466,7 +466,7 @@ struct ArgParser<'a> {
 impl<'a> ArgParser<'a> {
     fn take(&mut self, what: &'static str) -> Result<&'a Word, ParseError> {
         self.optional(what).ok_or_else(|| {
-            let after = self.previous.map(|previous| format!(" after {previous}")).unwrap_or_default();
+            let after = self.previous.map_or_default(|previous| format!(" after {previous}"));
             let message = format!("{} needs {what}{after}: {}", self.keyword, self.usage);
             ParseError { word: self.position + 1, message }
         })

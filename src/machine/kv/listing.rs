@@ -36,7 +36,7 @@ impl KvPage {
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let Some(after) = &self.after else { return self.to_list().encode() };
-        codec::encode(&(LATER_PAGE_FORMAT, &self.prefix, self.limit, after)).map(Bytes::from).unwrap_or_default()
+        codec::encode(&(LATER_PAGE_FORMAT, &self.prefix, self.limit, after)).map_or_default(Bytes::from)
     }
 
     /// Returns the query for the first page of the same listing.

@@ -297,7 +297,7 @@ impl Grammar {
 }
 
 fn via_prefix(via: Option<NodeId>) -> String {
-    via.map(|node| format!("via {node} ")).unwrap_or_default()
+    via.map_or_default(|node| format!("via {node} "))
 }
 
 fn print_pace(numerator: u32, denominator: u32) -> String {

@@ -286,7 +286,7 @@ impl KvModel {
         match query {
             KvQuery::Get { key } => KvReply::Value(self.value_at(key, index).cloned()),
             KvQuery::List { prefix, limit } | KvQuery::Page(KvPage { prefix, limit, .. }) => {
-                let start = query.page().map(|page| page.start()).unwrap_or_default();
+                let start = query.page().map_or_default(|page| page.start());
                 let from = self.keys.range(start..).take_while(|(key, _)| key.starts_with(prefix));
                 let mut found: Vec<_> = from
                     .filter_map(|(key, _)| Some((key.clone(), self.value_at(key, index)?.clone())))

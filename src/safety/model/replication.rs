@@ -82,7 +82,7 @@ fn check_timestamp(id: NodeId, entry: &Entry, before_us: u64, elapsed_us: Option
         return Ok(());
     }
     violation(Property::Order, || {
-        let elapsed = elapsed_us.map(|us| format!(", {us} us later")).unwrap_or_default();
+        let elapsed = elapsed_us.map_or_default(|us| format!(", {us} us later"));
         format!("{id} writes {} of {} us after one of {before_us} us{elapsed}", entry.position(), entry.proposed_at_us)
     })
 }

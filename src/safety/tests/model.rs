@@ -39,7 +39,7 @@ fn voted_in_term(term: u64, vote: u64) -> HardState {
 
 fn entry(before: Digest, index: u64, term: u64, command: Option<&KvCommand>) -> Entry {
     let kind = if command.is_some() { EntryKind::Command } else { EntryKind::NoOp };
-    let bytes = command.map(KvCommand::encode).unwrap_or_default();
+    let bytes = command.map_or_default(KvCommand::encode);
     Entry::chained(before, LogPosition::new(index, term), kind, 0, bytes)
 }
 

@@ -389,7 +389,7 @@ impl ConnectionTask {
             Challenge::Refused(refusal) => return Err(self.refused(refusal)),
         };
         let claim = Claim { console_nonce: nonce, node_nonce, session: *session, access: self.access };
-        let hmac = token.as_ref().map(|token| proof(token, &claim)).unwrap_or_default();
+        let hmac = token.as_ref().map_or_default(|token| proof(token, &claim));
         if hmac.is_empty() && proof_wanted {
             let chaos = if self.access == Access::Chaos { "; faults also need a node with --enable-chaos" } else { "" };
             return Err(ConnectError::refused(format!("it requires a token: pass yours with --token-file{chaos}")));

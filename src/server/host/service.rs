@@ -401,7 +401,7 @@ impl HostedNode {
 
     fn environment(&self) -> NodeEnvironment {
         NodeEnvironment {
-            links: self.network.get().map(|network| network.link_measurements()).unwrap_or_default(),
+            links: self.network.get().map_or_default(|network| network.link_measurements()),
             disk: self.space.as_ref().and_then(SpaceMeter::space),
             certificate_days: self.spec.renewal.as_ref().and_then(|renewal| renewal.days_left()),
             lease_reads: self.spec.timing.lease_reads,
@@ -565,7 +565,7 @@ impl NodeService for HostedNode {
         let network = self.network.get();
         let report = self.report();
         let tail = self.tail.describe(report.as_ref().map_or(&[], |report| &report.tail), self.spec.commands);
-        let late_round_trips = network.map(|network| network.late_round_trips()).unwrap_or_default();
+        let late_round_trips = network.map_or_default(|network| network.late_round_trips());
         let delays = report.as_ref().and_then(|report| self.delays.totals(&report.histograms.sync, late_round_trips));
         let data = report.as_ref().and_then(|report| report.data.clone());
         let own = report.map(|report| {
@@ -588,10 +588,8 @@ impl NodeService for HostedNode {
         let links =
             network.map(|network| network.rules().list().map(|(links, rule)| LinkState { links, rule }).collect());
         let resource_alarms = if run_state == RunState::Running { self.resource_alarms() } else { Vec::new() };
-        let problems = self
-            .local_alarms()
-            .chain(resource_alarms)
-            .chain(network.map(|network| network.problems()).unwrap_or_default());
+        let problems =
+            self.local_alarms().chain(resource_alarms).chain(network.map_or_default(|network| network.problems()));
         let mut state = NodeState {
             id: self.spec.id,
             run_state,
@@ -611,7 +609,7 @@ impl NodeService for HostedNode {
             console_bytes: 0,
             dropped_details: self.dropped.load(Ordering::Relaxed),
             environment: self.environment(),
-            sent: network.map(|network| network.sent()).unwrap_or_default(),
+            sent: network.map_or_default(|network| network.sent()),
         };
         for problem in problems {
             state.add_alarm(problem);
@@ -642,7 +640,7 @@ impl NodeService for HostedNode {
     }
 
     fn provenance(&self) -> Provenance {
-        self.network.get().map(|network| network.provenance()).unwrap_or_default()
+        self.network.get().map_or_default(|network| network.provenance())
     }
 
     fn submit(&self, command: Bytes, to: ReplyTo) {

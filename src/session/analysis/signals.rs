@@ -44,7 +44,7 @@ impl Signals {
         Self {
             table: config.signals,
             file: config.past_file.clone().filter(|_| config.reads_journals),
-            past: config.past_file.as_ref().map(PastFile::load::<SignalHistory>).unwrap_or_default(),
+            past: config.past_file.as_ref().map_or_default(PastFile::load::<SignalHistory>),
             began,
             unrecorded: Vec::new(),
             evaluated_at: UnixTime::ZERO,

@@ -331,7 +331,7 @@ impl Hub {
 
     fn on_tick(&mut self) {
         self.poll();
-        for (node, note) in self.launcher.process_control().map(ProcessControl::poll).unwrap_or_default() {
+        for (node, note) in self.launcher.process_control().map_or_default(ProcessControl::poll) {
             tracing::info!(%node, %note, "a node has exited");
             if !note.is_empty() {
                 self.emit(ClusterEventKind::Note { node, note });

@@ -747,7 +747,7 @@ impl Nodes {
             address,
             age: snapshot.last_seen_at.map(age),
             round_trip: snapshot.round_trip,
-            version: identity.map(|identity| identity.version.clone()).unwrap_or_default(),
+            version: identity.map_or_default(|identity| identity.version.clone()),
             chaos: identity.map(|identity| identity.chaos),
             is_waiting,
             failure,

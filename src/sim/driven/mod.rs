@@ -175,7 +175,7 @@ impl DrivenWorld {
 
     /// Returns the events since the last call.
     pub(crate) fn take_events(&mut self) -> Vec<HostEvent> {
-        self.world.driver.as_mut().map(Driver::take_events).unwrap_or_default()
+        self.world.driver.as_mut().map_or_default(Driver::take_events)
     }
 
     pub(crate) fn received(&self, from: NodeId, to: NodeId) -> Received {

@@ -282,7 +282,7 @@ impl fmt::Display for NodeFault {
 impl fmt::Display for PlannedFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ms = |us: u64| format!("{}.{:03} s", us / 1_000_000, us / 1000 % 1000);
-        let trigger = self.trigger.map(|trigger| format!(", at the next {trigger:?},")).unwrap_or_default();
+        let trigger = self.trigger.map_or_default(|trigger| format!(", at the next {trigger:?},"));
         write!(f, "[{}] at {}{trigger} {} for {}", self.number, ms(self.at_us), self.kind, ms(self.for_us))
     }
 }

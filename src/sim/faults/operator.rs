@@ -46,7 +46,7 @@ pub(in crate::sim) fn request_from_stranded_leader(
 /// wrong unless `is_correct` is set.
 pub(super) fn readdress(hosts: &mut Hosts, network: &Network, member: u64, is_correct: bool) -> Option<Action> {
     let leader = hosts.leader()?;
-    let members = hosts[leader].members().map(Configuration::members).unwrap_or_default();
+    let members = hosts[leader].members().map_or_default(Configuration::members);
     let node = members.get(member as usize % members.len().max(1)).copied()?;
     let address = if is_correct { network.address_of(node) } else { format!("{node}:1") };
     let changes = vec![MemberChange::Move { node, address }];

@@ -253,7 +253,7 @@ impl Maintenance {
     }
 
     fn fail<T>(&self, reason: &str) -> Checked<T> {
-        let step = self.current.as_ref().map(|(step, ..)| format!("{step:?}")).unwrap_or_default();
+        let step = self.current.as_ref().map_or_default(|(step, ..)| format!("{step:?}"));
         let evidence = format!("the cluster is healthy, but during the operator's {step} {reason}");
         Err(Box::new(Violation { property: Property::Liveness, evidence }))
     }

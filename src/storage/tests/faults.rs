@@ -21,7 +21,7 @@ fn outcomes(disk: &mut DiskFaults, count: usize) -> Vec<DiskOutcome> {
 fn default_disk_rules_inject_no_faults() {
     let good = DiskOutcome { delay_us: Some(0), result: DiskStatus::Done, survives: Survival::Kept };
     assert_eq!(outcomes(&mut DiskFaults::new(1), 100), [good; 100]);
-    assert!(DiskFaults::new(1).rules() == &DiskRules::default());
+    assert_eq!(DiskFaults::new(1).rules(), &DiskRules::default());
     assert_eq!(DiskFaults::new(1).crash(5), [Survival::Kept; 5]);
 }
 

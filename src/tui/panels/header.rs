@@ -127,7 +127,7 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
     if leaders.iter().any(|leader| state.stale_age(leader).is_none()) {
         leaders.retain(|leader| state.stale_age(leader).is_none());
     }
-    let in_term = |term: Option<Term>| term.map(|term| format!(" term {term}")).unwrap_or_default();
+    let in_term = |term: Option<Term>| term.map_or_default(|term| format!(" term {term}"));
     let (short, more, slot) = match leaders[..] {
         [] if let Some((leader, term)) = view.unreachable_leader() => {
             (format!("{leader} leads"), format!("{}, per its followers", in_term(term)), Slot::Warn)

@@ -123,7 +123,7 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         let count = counted(view.faults.len(), "fault", "faults");
         let style = theme.style(Slot::Warn);
         let list: Vec<_> = view.faults.iter().map(|fault| describe_fault(state, fault)).collect();
-        let left = first.remaining.map(|left| format!(", {} left", seconds(state.left(left)))).unwrap_or_default();
+        let left = first.remaining.map_or_default(|left| format!(", {} left", seconds(state.left(left))));
         let long = vec![span(format!("{count}: {}", list.join("; ")), style)];
         all.push(StatusItem { priority: EXPANDABLE, long, short: vec![span(format!("{count}{left}"), style)] });
     }

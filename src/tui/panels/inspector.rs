@@ -68,7 +68,7 @@ pub(crate) fn draw_leader(state: &State, theme: &Theme, area: Rect, buf: &mut Bu
         Some(leader) if leader.native.is_none() => lines.extend(peer_lines(&context, leader).into_iter().skip(1)),
         Some(leader) => {
             lines.push(vec![span("latency from proposal, in cluster time", muted)]);
-            let metrics = leader.native.as_ref().map(|own| own.metrics.clone()).unwrap_or_default();
+            let metrics = leader.native.as_ref().map_or_default(|own| own.metrics.clone());
             let stages = [
                 ("to its own disk", metrics.durable_latency),
                 ("committed", metrics.commit_latency),
@@ -132,7 +132,7 @@ pub(crate) fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, column
             lines.extend(labeled("at", &address, Slot::Text, theme, columns));
             lines.extend(labeled("heard", &timings, Slot::Text, theme, columns));
         }
-        let process = reach.process_id.map(|id| format!(", process {id}")).unwrap_or_default();
+        let process = reach.process_id.map_or_default(|id| format!(", process {id}"));
         let program = format!("{} {}{process}", safe(&context.view.engine.name), or_unknown(&reach.version));
         lines.extend(labeled("program", &program, Slot::Text, theme, columns));
     }

@@ -52,7 +52,7 @@ pub(crate) fn describe_peer(view: &ClusterView, node: NodeId, peer: NodeId) -> S
         Reachability::Open { lost } => format!("{}% loss", percent(lost)),
     });
     let state = if sent == received { sent } else { format!("{sent} outbound, {received} inbound") };
-    outbound.round_trip.map(|time| format!("{}, ", duration(time))).unwrap_or_default() + &state
+    outbound.round_trip.map_or_default(|time| format!("{}, ", duration(time))) + &state
 }
 
 fn percent(lost: ProbeLoss) -> u32 {

@@ -224,7 +224,7 @@ fn handle_action(state: &mut State, menu: Menu, action: OverlayAction) -> Vec<Ef
         OverlayAction::PageUp => 0,
         OverlayAction::PageDown => last,
         OverlayAction::Run => {
-            return menu.matching_items().nth(menu.selected).map(|item| choose(state, item)).unwrap_or_default();
+            return menu.matching_items().nth(menu.selected).map_or_default(|item| choose(state, item));
         }
         OverlayAction::Close => return Vec::new(),
     };

@@ -148,7 +148,7 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
                 lines.extend(inspector::node_lines(&context, node, text_width));
                 lines.extend(inspector::peer_lines(&context, node));
                 let rest = |own| inspector::report_lines(&context, node, own, text_width);
-                lines.extend(node.native.as_deref().map(rest).unwrap_or_default());
+                lines.extend(node.native.as_deref().map_or_default(rest));
                 (format!("Node {}", node.id), lines)
             }
             None => (String::from("Node"), Vec::new()),

@@ -442,7 +442,7 @@ pub(crate) fn draw(state: &State, draft: &PartitionDraft, theme: &Theme, area: R
     } else {
         let forecast = diagnosis::forecast(&state.view, &Operation::Partition(draft.groups()));
         let stops = forecast.as_ref().is_some_and(|forecast| forecast.writes == ExpectedWrites::Stop);
-        let expected = forecast.map(|forecast| safe(&diagnosis::brief_forecast(&forecast))).unwrap_or_default();
+        let expected = forecast.map_or_default(|forecast| safe(&diagnosis::brief_forecast(&forecast)));
         writer.skip(2).write(&expected, theme.style(if stops { Slot::Bad } else { Slot::Text }));
     }
     let mut writer = LineWriter::new(buf, inner, y + 1, state);

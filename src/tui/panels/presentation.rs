@@ -233,7 +233,7 @@ fn draw_title(state: &State, show: &Show, theme: &Theme, row: Rect, buf: &mut Bu
     buf.set_style(row, bar);
     let scene = show.scenes.get(show.scene);
     let title = scene.map_or("", |scene| scene.title.as_str());
-    let paper = scene.and_then(|scene| scene.paper.as_deref()).map(|paper| format!("  {paper}")).unwrap_or_default();
+    let paper = scene.and_then(|scene| scene.paper.as_deref()).map_or_default(|paper| format!("  {paper}"));
     let mut writer = LineWriter::new(buf, row, 0, state);
     writer.skip(1).write(&format!("{}/{}  ", show.scene + 1, show.scenes.len()), bar);
     writer.write(title, bar.patch(theme.style(Slot::Title))).write(&paper, bar);

@@ -133,7 +133,7 @@ pub(crate) fn open_submit(state: &mut State) {
     let is_cut_off =
         |node: &&NodeView| node.is_leader() && !view.members.is_majority(|it| view.are_connected(node.id, it));
     let target = state.selected_node().filter(is_cut_off).or_else(|| view.leader().filter(is_cut_off));
-    open_with(state, PromptKind::Submit, target.map(|node| format!("via {} ", node.id)).unwrap_or_default());
+    open_with(state, PromptKind::Submit, target.map_or_default(|node| format!("via {} ", node.id)));
 }
 
 /// Opens a prompt that is prefilled with `line`.

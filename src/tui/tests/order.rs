@@ -101,7 +101,7 @@ fn chosen_columns_appear_in_given_order() {
     assert_eq!(heading(80, &["lag", "sync-p99", "term"]), "lag-sync-p99-term");
     // The `database` and `reads` columns exist only for external engines, and `pid` for own processes.
     let names: Vec<_> = Column::value_variants().iter().filter_map(Column::to_possible_value).collect();
-    let mut all: Vec<_> = names.iter().map(|value| value.get_name()).collect();
+    let mut all: Vec<_> = names.iter().map(clap::builder::PossibleValue::get_name).collect();
     all.retain(|name| !["database", "reads", "pid"].contains(name));
     assert_eq!(heading(80, &["log", "apply"]), "last-applied", "settings files may have the former names");
     assert_eq!(heading(300, &all), all.join("-"));

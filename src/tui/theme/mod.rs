@@ -255,7 +255,7 @@ impl Theme {
         let mut chain: Vec<ThemeFile> = Vec::new();
         let mut next = Some(name.to_owned());
         while let Some(name) = next.take() {
-            let overrides = chain.last().map(|file| file.palette.clone()).unwrap_or_default();
+            let overrides = chain.last().map_or_default(|file| file.palette.clone());
             let mut file = read(&name, dirs, &overrides)?;
             // A user's theme may inherit from the built-in theme of the same name. That looks like
             // a cycle, so load the built-in theme instead.

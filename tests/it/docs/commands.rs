@@ -127,7 +127,8 @@ pages! {
 #[test]
 #[ignore = "slow"]
 fn sample_output_is_what_the_program_prints() {
-    for (page, start) in [("docs/guide/teaching.md", ""), ("docs/guide/drills.md", ""), ("README.md", "raft-tui drill")] {
+    for (page, start) in [("docs/guide/teaching.md", ""), ("docs/guide/drills.md", ""), ("README.md", "raft-tui drill")]
+    {
         let text = read(page);
         let mut blocks = text.split("```").filter_map(|block| block.strip_prefix("console\n$ "));
         let block = blocks.find(|block| block.starts_with(start)).unwrap();
@@ -162,7 +163,7 @@ fn every_subcommand_has_an_example_that_runs() {
          raft-tui --processes -n 1 -d demo --plain <<< status; cp -r demo/node-1 journal\n",
     );
     for (name, command) in subcommands() {
-        let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let help = command.get_after_help().map_or_default(ToString::to_string);
         assert!(help.lines().all(|line| line.len() <= 80), "{help}");
         let help = help.replace("|\n", "|");
         let example = help.lines().find(|line| line.starts_with("  ") && line.contains(&name));

@@ -256,9 +256,9 @@ impl Shared {
         is_encrypted: bool,
     ) -> Result<Response<Full<Bytes>>, Infallible> {
         let (head, body) = request.into_parts();
-        let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
+        let path = head.uri.path_and_query().map_or_default(ToString::to_string);
         let mut text = path.clone();
-        let body = body.collect().await.map(http_body_util::Collected::to_bytes).unwrap_or_default();
+        let body = body.collect().await.map_or_default(http_body_util::Collected::to_bytes);
         for part in head.headers.values().map(HeaderValue::as_bytes).chain([&*body]) {
             text = format!("{text} {}", String::from_utf8_lossy(part));
         }

@@ -90,7 +90,7 @@ async fn replaced_certificates_take_effect_without_restart() {
     let alarm = "the previous ones remain in use";
     let text = run_until(&nodes, "status", &old_ca, &["-o", "json"], |_, printed| printed.contains(alarm));
     assert!(text.contains("n1.pem") && text.contains("n1.key"), "{text}");
-    assert!(presented_certificate(&nodes, 1, &old_ca).await.unwrap() == before);
+    assert_eq!(presented_certificate(&nodes, 1, &old_ca).await.unwrap(), before);
 
     copy(&new, &live, &all);
     let has_no_alarm = |succeeded, printed: &str| succeeded && !printed.contains(alarm);

@@ -267,7 +267,7 @@ impl Cluster {
             for (role, id) in ROLES.iter().zip(&self.roles) {
                 named = named.replace(id, role);
             }
-            let before = words.last().map(String::as_str).unwrap_or_default();
+            let before = words.last().map_or_default(String::as_str);
             let word = match before.trim_start_matches('(') {
                 _ if named != word => named,
                 "entry" | "entries" | "applied" | "at" | "with" | "state" if has_digit(word) => "INDEX".into(),

@@ -400,10 +400,8 @@ pub struct Console {
 impl Console {
     pub async fn connect(wire: Wire, greeting: Greeting) -> Result<Self, LoginError> {
         let token = greeting.token.clone();
-        Self::connect_with(wire, greeting, random_bytes(), |claim| {
-            token.map(|token| proof(&token, claim)).unwrap_or_default()
-        })
-        .await
+        Self::connect_with(wire, greeting, random_bytes(), |claim| token.map_or_default(|token| proof(&token, claim)))
+            .await
     }
 
     /// Performs the handshake with the given `nonce`. `prove` computes the response to the node's

@@ -148,7 +148,7 @@ pub fn status(controls: &[u16]) -> Value {
 
 /// Returns the entry for node `id` in a status document.
 pub fn node(status: &Value, id: u64) -> &Value {
-    let nodes = status["nodes"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let nodes = status["nodes"].as_array().map_or_default(Vec::as_slice);
     nodes.iter().find(|node| node["id"] == format!("n{id}")).unwrap_or(&Value::Null)
 }
 
@@ -161,7 +161,7 @@ pub fn wait_for_alarm(controls: &[u16], reporter: u64, pattern: &str) -> String 
             Value::Null => last_alarms.take(),
             status => status["cluster"]["alarms"].clone(),
         };
-        let alarms = last_alarms.as_array().map(Vec::as_slice).unwrap_or_default();
+        let alarms = last_alarms.as_array().map_or_default(Vec::as_slice);
         let found = alarms.iter().filter(|alarm| alarm["node"] == format!("n{reporter}"));
         if let Some(text) = found.filter_map(|alarm| alarm["text"].as_str()).find(|text| text.contains(pattern)) {
             return Ok(text.to_owned());

@@ -216,7 +216,7 @@ pub fn assert_takes_a_thousand_writes(dir: &Path, mut log: Log) {
 /// the file's slots are rewritten, with valid checksums.
 pub fn write_as_format(path: &Path, format: u32) {
     let mut bytes = fs::read(path).expect("the file should be readable");
-    for slot in bytes.chunks_exact_mut(4096) {
+    for slot in bytes.as_chunks_mut::<4096>().0 {
         let (content, checksum) = slot.split_at_mut(4096 - 16);
         content[8..12].copy_from_slice(&format.to_le_bytes());
         content[12..16].copy_from_slice(&format.to_le_bytes());

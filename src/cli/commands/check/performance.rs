@@ -6,7 +6,7 @@ use crate::model::ClusterView;
 use crate::util::time::Span;
 
 fn or_empty(value: Option<impl ToString>) -> String {
-    value.map(|value| value.to_string()).unwrap_or_default()
+    value.map_or_default(|value| value.to_string())
 }
 
 fn or_unknown(value: Option<impl ToString>) -> String {

@@ -44,8 +44,8 @@ pub(super) fn describe(arguments: &RunArguments) -> anyhow::Result<String> {
     if arguments.uses_existing_cluster() {
         let target = arguments.endpoints.resolve()?;
         let kube_cluster = route::kube_cluster(&target, arguments.endpoints.timeout)?;
-        let place = kube_cluster.map(|cluster| format!(" in {cluster}")).unwrap_or_default();
-        let context = target.context.map(|name| format!(" (context {name})")).unwrap_or_default();
+        let place = kube_cluster.map_or_default(|cluster| format!(" in {cluster}"));
+        let context = target.context.map_or_default(|name| format!(" (context {name})"));
         let kind = if target.cluster.production { "production" } else { "existing" };
         return Ok(sanitize_str(&format!(
             "running on the {kind} cluster at {}{place}{context}",

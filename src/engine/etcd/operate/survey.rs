@@ -174,9 +174,9 @@ impl Survey {
             cluster_name: track::cluster_name("etcd", endpoints.cluster_id.into()),
             members: join_all(queries).await,
             leadership: None,
-            differences: earlier.map(|it| it.differences.clone()).unwrap_or_default(),
-            verified: earlier.map(|it| it.verified.clone()).unwrap_or_default(),
-            concerns: earlier.map(|it| it.concerns.clone()).unwrap_or_default(),
+            differences: earlier.map_or_default(|it| it.differences.clone()),
+            verified: earlier.map_or_default(|it| it.verified.clone()),
+            concerns: earlier.map_or_default(|it| it.concerns.clone()),
         };
         survey.members.sort_by_key(|member| member.name.clone());
         survey.find_leader();

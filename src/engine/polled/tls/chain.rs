@@ -107,7 +107,7 @@ fn general_flaw(certificate: &X509Certificate<'_>, now: i64) -> Option<String> {
         return Some("is not valid yet: check this machine's clock".into());
     }
     if now > validity.not_after.timestamp() {
-        let date = Expiry::of(certificate).map(|date| format!(" on {date}")).unwrap_or_default();
+        let date = Expiry::of(certificate).map_or_default(|date| format!(" on {date}"));
         return Some(format!("expired{date}: renew it"));
     }
     if let Some(extension) = certificate.extensions().iter().find(|it| it.critical && !is_understood(it)) {

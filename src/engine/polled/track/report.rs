@@ -146,7 +146,7 @@ impl MemberTracker {
             node,
             cluster: self.history.cluster.clone(),
             epoch: self.epoch,
-            version: self.first(|reading| reading.version.as_deref()).map(text).unwrap_or_default(),
+            version: self.first(|reading| reading.version.as_deref()).map_or_default(text),
             machine: None,
             access: Access::Viewer,
             chaos: false,
@@ -277,7 +277,7 @@ impl MemberTracker {
                 .stuck
                 .and_then(|(_, since_us)| counters?.without_sync_us(since_us))
                 .map(Duration::from_micros),
-            sync: counters.map(Counters::sync_latency).unwrap_or_default(),
+            sync: counters.map_or_default(Counters::sync_latency),
             recent_sync: counters.and_then(Counters::recent_sync_us).map(Duration::from_micros),
             applied_per_second: rate
                 .map(|(old, new)| new.1.saturating_sub(old.1) as f32 * 1e6 / (new.0 - old.0) as f32),

@@ -173,7 +173,7 @@ impl Harness {
         let before = prev.checked_sub(1).map(|position| &log[position]);
         let append = AppendEntries {
             prev: before.map_or(LogPosition::ZERO, Entry::position),
-            prev_chain: Some(before.map(|entry| entry.chain).unwrap_or_default()),
+            prev_chain: Some(before.map_or_default(|entry| entry.chain)),
             entries: log[prev..].to_vec().into(),
             commit: last.index,
             stream: 1,

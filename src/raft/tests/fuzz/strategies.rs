@@ -86,7 +86,7 @@ fn append() -> BoxedStrategy<AppendEntries> {
             let before = prev.checked_sub(1).map(|last| &log[last]);
             let mut append = AppendEntries {
                 prev: before.map_or(LogPosition::ZERO, Entry::position),
-                prev_chain: Some(before.map(|entry| entry.chain).unwrap_or_default()),
+                prev_chain: Some(before.map_or_default(|entry| entry.chain)),
                 entries: log[prev..log.len().min(prev + count)].to_vec().into(),
                 commit: Index(commit),
                 stream,

@@ -93,7 +93,7 @@ impl Canvas<'_> {
         let mut territory: Vec<_> = cards.iter().map(|(card, group)| (*card, group)).collect();
         for (at, (card, group)) in cards.iter().enumerate() {
             let next = cards[at + 1..].iter().chain(&cards[..at]).find(|(_, other)| other == group);
-            let path = next.map(|(next, _)| Link::between(*card, *next).path()).unwrap_or_default();
+            let path = next.map_or_default(|(next, _)| Link::between(*card, *next).path());
             for row in path.chunk_by(|one, other| one.y == other.y) {
                 let cells = row.iter().map(|cell| Rect::new(cell.x, cell.y, 1, 1));
                 territory.extend(cells.reduce(Rect::union).map(|part| (part, group)));

@@ -242,7 +242,7 @@ fn full_columns(state: &State, available: u16) -> Vec<LogColumn> {
     let entries = newest(oldest, entries_width(state, available));
     let first = entries.first().and_then(LogColumn::index);
     let hidden = find_anomalies(&state.view).into_iter().find(|one| one.is_conflict && Some(one.from) < first);
-    let pinned = hidden.map(|one| fit_columns(state, one.from..=one.to, available * 2 / 5)).unwrap_or_default();
+    let pinned = hidden.map_or_default(|one| fit_columns(state, one.from..=one.to, available * 2 / 5));
     let Some(last_pinned) = pinned.last().and_then(LogColumn::index) else { return [snapshot, entries].concat() };
     let used = pinned.iter().map(|column| column.width).sum::<u16>();
     let rest = newest(last_pinned + 1, available.saturating_sub(used + GAP.width));
@@ -628,7 +628,7 @@ pub(crate) fn draw_entry_list(state: &State, theme: &Theme, areas: &Areas, buf: 
             None => ("no leader", None, Slot::Muted),
         };
         let term = term.map_or_else(String::new, |term| format!("t{term}"));
-        let committed_at = state.entry_history.committed_at(index).map(clock).unwrap_or_default();
+        let committed_at = state.entry_history.committed_at(index).map_or_default(clock);
         let content = context.leader.and_then(|leader| match leader.content_at(index)? {
             EntryContent::Command { text, .. } => Some(text.clone()),
             _ => entries::label(context.view, leader, index),
