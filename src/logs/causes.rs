@@ -147,10 +147,11 @@ impl<'a> Case<'a> {
 
     fn transfer(&self) -> Option<ElectionCause<'a>> {
         let new = self.ending.new?;
-        let near = || {
-            self.near(new.first.at(), SAME_FAULT)
-                .filter(|event| (self.ending.old.first.at()..=self.replaced).contains(&event.at()))
-        };
+        // A leadership that is known only from its loss began before the logs did.
+        let first = self.ending.old.first;
+        let since = if first.is(Kind::LostLeader) { i64::MIN } else { first.at() };
+        let near =
+            || self.near(new.first.at(), SAME_FAULT).filter(|event| (since..=self.replaced).contains(&event.at()));
         let order = near().find(|event| {
             event.is(Kind::TakeOver)
                 && event.is_by(new.leader)

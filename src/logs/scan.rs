@@ -77,7 +77,7 @@ impl records::Sink for Scan<'_> {
                 self.seams.see(record, &signs, || self.prefixes.may_name_writer(entry))
             });
             if matches!(decision, Decision::Read) {
-                self.add(record, entry, reading);
+                self.add(record, entry, &reading);
             }
         });
         if let Some(Decision::Release(released)) = decision {
@@ -174,7 +174,7 @@ impl<'a> Scan<'a> {
         for Held { text, line, is_whole, .. } in records {
             entry::decode(&text, &mut |entry| {
                 let reading = self.read(entry);
-                self.add(&Record { text: &text, line, is_whole }, entry, reading);
+                self.add(&Record { text: &text, line, is_whole }, entry, &reading);
             });
         }
     }
@@ -184,7 +184,7 @@ impl<'a> Scan<'a> {
         Reading { time: written_at(entry), recognized }
     }
 
-    fn add(&mut self, record: &Record<'_>, entry: &Entry<'_>, reading: Reading<'_>) {
+    fn add(&mut self, record: &Record<'_>, entry: &Entry<'_>, reading: &Reading<'_>) {
         self.log_lines += u64::from(entry.has_log_form() || entry.wrapper.is_some_and(Entry::has_log_form));
         self.programs.read_heading(entry.body);
         self.reader.has_own_lines |= entry.body.starts_with("raft_tui::");
@@ -325,7 +325,7 @@ impl<'a> Scan<'a> {
         }
         let mut spans: BTreeMap<Id, (i64, i64)> = BTreeMap::new();
         for event in &*events {
-            let span = spans.entry(event.file).or_insert((event.at(), event.at()));
+            let span = spans.entry(event.file).or_insert_with(|| (event.at(), event.at()));
             *span = (span.0.min(event.at()), span.1.max(event.at()));
         }
         for group in &mut groups {

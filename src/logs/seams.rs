@@ -115,7 +115,8 @@ impl Seams {
         }
         if is_telling && let Some(name) = signs.name {
             if self.name.as_ref().is_some_and(|known| known != name) {
-                self.jump.get_or_insert(self.banner.unwrap_or(index));
+                let start = self.banner.unwrap_or(index);
+                self.jump.get_or_insert(start);
                 let released = self.release();
                 self.name = Some(name.to_owned());
                 return Decision::Release(released);

@@ -52,8 +52,11 @@ fn downtimes(report: &Report) -> Vec<String> {
     for member in &report.members {
         for downtime in &member.downtimes {
             let Some(outcome) = outcome(downtime) else { continue };
-            let (latest, names) = outcomes.entry(outcome).or_insert((downtime.from, BTreeSet::new()));
-            *latest = downtime.from.max(*latest);
+            // Without a logged stop, only the start has a time.
+            let start = if downtime.reason == Reason::Restart { downtime.to } else { None };
+            let at = start.unwrap_or(downtime.from);
+            let (latest, names) = outcomes.entry(outcome).or_insert((at, BTreeSet::new()));
+            *latest = at.max(*latest);
             names.insert(&member.name);
         }
     }

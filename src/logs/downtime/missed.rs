@@ -119,7 +119,7 @@ impl Timelines {
         // A request that was in flight may fail a little after the return.
         let back = self.return_after(member, complaints.to - RETRY / 2).filter(|at| *at <= complaints.to + 2 * PAUSE);
         let has_ceased = self.logged_after(complaints.to) > PAUSE;
-        let to = back.or(has_ceased.then_some(complaints.to));
+        let to = back.or_else(|| has_ceased.then_some(complaints.to));
         if to.is_some_and(|to| to < complaints.from + BRIEF) {
             return None;
         }

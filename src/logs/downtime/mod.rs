@@ -188,6 +188,11 @@ impl Timelines {
         first_from(self.contacts.get(&member)?, time)
     }
 
+    /// Whether a line of that time belongs to an earlier process than the member's latest.
+    pub(super) fn is_superseded(&self, member: Id, time: i64) -> bool {
+        self.lives.get(&member).is_some_and(|life| life.launched >= Some(time))
+    }
+
     pub(super) fn start_after(&self, member: Id, time: i64) -> Option<i64> {
         first_from(self.starts(member), time)
     }

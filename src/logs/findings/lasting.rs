@@ -32,11 +32,12 @@ impl Sources<'_> {
         let member = group.place.member?;
         // What each failed start logs is among its last words.
         let is_retried = self.endings.get(&member).is_some_and(|ending| series.count <= ending.attempts);
-        if self.timelines.has_died(member) || is_retried || !series.repeats() {
+        let is_of_earlier_process = self.timelines.is_superseded(member, series.last.us);
+        if self.timelines.has_died(member) || is_retried || is_of_earlier_process || !series.repeats() {
             return None;
         }
         // Logs are collected one after the other, so those of the other members may go on a little longer.
-        let own_end = self.timelines.planned_stop(member).or(self.timelines.last_line(member))?;
+        let own_end = self.timelines.planned_stop(member).or_else(|| self.timelines.last_line(member))?;
         let is_current = own_end - series.last.us <= REPEATING + 2 * series.pause()
             && self.logged_after(member, series.last.us) <= QUIET.max(2 * series.pause());
         is_current.then_some(series)

@@ -102,7 +102,7 @@ impl<'a> Sources<'a> {
     fn lasting_complaint(&self, group: &'a Group) -> Option<Complaint<'a>> {
         let witness = group.place.member?;
         let member = self.subject(group);
-        let peer = member.map_or(group.peer.as_deref().unwrap_or_default(), |member| self.cluster.name(member));
+        let peer = member.map(|member| self.cluster.name(member)).or(group.peer.as_deref()).unwrap_or_default();
         if group.bursts.is_empty() {
             return Some(Complaint { group, peer, series: None, standing: Standing::Unknown, is_planned: false });
         }
@@ -123,7 +123,7 @@ impl<'a> Sources<'a> {
             return None;
         }
 
-        let own_end = stop.or(self.timelines.last_line(witness)).unwrap_or(last);
+        let own_end = stop.or_else(|| self.timelines.last_line(witness)).unwrap_or(last);
         let pause = RETRY.max(2 * series.pause());
         let is_flood = series.count >= FLOOD_LINES && last > series.first.us + SECOND;
         let standing = if is_logged_once(group) {

@@ -268,3 +268,32 @@ fn a_panic_before_a_restart_is_quoted_as_over() {
     let first = &report.findings[0];
     assert!(first.state == State::Latest && first.evidence[0].text == "panic: the moon is full", "{report}");
 }
+
+#[test]
+fn a_message_of_an_earlier_process_does_not_last() {
+    let mut log = leading();
+    for second in 100..120 {
+        log += &line(second, "ERROR", "core: the widget is wedged");
+    }
+    assert_eq!(analyze(&[log.clone()]).findings[0].state, State::Ongoing);
+
+    log += "==> Vault server started!\n";
+    log += &line(121, "INFO", "core: security barrier not initialized");
+    let report = analyze(&[log]);
+    assert!(!report.to_string().contains("keeps logging"), "{report}");
+}
+
+#[test]
+fn a_transfer_by_a_leader_from_before_the_logs_is_named() {
+    let [old, new] = ["4cb81874f3994215", "d4a702d5edeedb63"];
+    let json = |millis: u32, text: &str| {
+        format!(r#"{{"level":"info","ts":"2026-03-02T08:00:00.{millis}Z","logger":"raft","msg":"{text}"}}"#) + "\n"
+    };
+    let report = analyze(&[
+        json(780, &format!("{old} [term 4] starts to transfer leadership to {new}"))
+            + &json(782, &format!("{old} became follower at term 5")),
+        json(781, &format!("raft.node: {new} lost leader {old} at term 5"))
+            + &json(783, &format!("{new} became leader at term 5")),
+    ]);
+    assert!(report.to_string().contains("1 after a transfer by"), "{report}");
+}

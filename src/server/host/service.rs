@@ -348,7 +348,7 @@ impl HostedNode {
     pub(crate) fn emit_store_notes(&self) {
         let node = self.spec.id;
         for note in self.report().iter().flat_map(|report| report.notes.iter()) {
-            tracing::warn!(%node, %note, "found while opening the store");
+            tracing::warn!(%node, "found while opening the store: {note}");
             self.emit(ClusterEventKind::Note { node, note: note.clone() });
         }
     }
