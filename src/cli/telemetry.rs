@@ -28,8 +28,9 @@ use crate::storage::fjall::worker_failure;
 use crate::util::durable;
 use crate::util::text::{safe, sanitize_str};
 
-/// The default value of `--log-level`.
-pub(crate) const DEFAULT_LEVEL: &str = "info,fjall=warn,lsm_tree=warn";
+/// The default value of `--log-level`. At each start, `lsm_tree::tree` warns that the cache is too small
+/// for filters, which the store does not use.
+pub(crate) const DEFAULT_LEVEL: &str = "info,fjall=warn,lsm_tree=warn,lsm_tree::tree=error";
 
 /// The capacity of the log queue, in lines. Further lines are dropped and counted.
 const QUEUE_CAPACITY: usize = 16_384;
