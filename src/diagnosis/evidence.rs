@@ -301,8 +301,9 @@ impl<'a> Evidence<'a> {
             if follower.vitals.polling.is_some() {
                 return lost > timeout + age.min(timeout / 4);
             }
-            // A console that has just started must allow for the time between two heartbeats.
-            let limit = if node.role.is_some() { lost } else { lost.max(timeout / 4) };
+            // A console that has just started must allow for the time between two heartbeats. Any
+            // other must not take the last message of a dying leader for a later one.
+            let limit = if node.role.is_some() { lost.saturating_sub(timeout / 4) } else { lost.max(timeout / 4) };
             follower.vitals.since_leader.is_some_and(|since_leader| since_leader + age < limit)
         };
         !self.reporting().any(|other| other.id != node.id && other.leader == Some(node.id) && has_heard(other))

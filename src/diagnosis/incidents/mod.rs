@@ -180,7 +180,7 @@ impl IncidentTracker {
             }
             if open.sign.wait.is_some_and(|wait| now >= open.sign.began + wait) && now >= open.not_before {
                 open.is_logged = true;
-                self.emit(open.sign.began, open.sign.event.clone());
+                self.emit(open.sign.began, open.sign.first_line());
             }
         }
 

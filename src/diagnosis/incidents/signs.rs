@@ -49,6 +49,17 @@ impl Sign {
         Self { key: Key { subject, kind }, kind, event, began, bound: Bound::Exact, wait, may_be_symptom }
     }
 
+    /// Returns the event that begins the incident. It says so if its time is not the true beginning.
+    pub(super) fn first_line(&self) -> ClusterEventKind {
+        let mut event = self.event.clone();
+        if self.bound == Bound::AtLeast
+            && let ClusterEventKind::Finding { text, .. } = &mut event
+        {
+            text.push_str("; it may have begun earlier");
+        }
+        event
+    }
+
     /// Nothing was seen of the member's absence, so it can have begun right after the last report.
     pub(super) fn of_unseen_restart(key: Key, reported_at: ClusterTime) -> Self {
         Self { bound: Bound::AtMost, ..Self::new(key.subject, Kind::Down, String::new(), reported_at) }

@@ -123,7 +123,7 @@ fn problem_of_a_member_does_not_end_while_the_member_is_away() {
     assert_eq!(lines[1..3], crash);
     assert_eq!(
         [&lines[0], &lines[3]],
-        ["0: n1 is defragmenting", "4: n1 has finished defragmenting after at least 4.0s"]
+        ["0: n1 is defragmenting; it may have begun earlier", "4: n1 has finished defragmenting after at least 4.0s"]
     );
 }
 

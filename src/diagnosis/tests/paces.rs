@@ -44,8 +44,9 @@ fn fresh_reports() -> ClusterView {
 
 #[test]
 fn leader_that_closed_its_port_is_up_only_if_a_follower_has_heard_from_it_since() {
-    for (heard_ms, up) in [(50, 4), (10, 5)] {
-        let mut view = with_n3_refusing(fresh_reports(), Duration::from_millis(20));
+    // A message that was under way when the port closed proves nothing.
+    for (heard_ms, up) in [(150, 4), (110, 4), (10, 5)] {
+        let mut view = with_n3_refusing(fresh_reports(), Duration::from_millis(120));
         for node in &mut view.nodes {
             node.vitals.since_leader = Some(ClusterDuration::from_millis(heard_ms));
         }

@@ -310,7 +310,7 @@ fn why_with_node_or_entry_argument_describes_its_current_state() {
     assert_eq!(explain_topic(&view, "4"), "n4 halted; try `restart n4`");
     assert_eq!(
         explain_topic(&election(), "leader"),
-        format!("{}", describe_writes(&election()).split_once(": ").expect("the message should include a reason").1)
+        describe_writes(&election()).split_once(": ").expect("the message should include a reason").1
     );
 }
 
