@@ -198,7 +198,9 @@ fn outage_advice(step: &StepReport, outage: &Outage, timeout: Duration) -> Optio
             "check the new leader's disk and how clients discover the leader",
         ));
     }
-    (outage.detect > total / 2 && timeout > LONG_ELECTION_TIMEOUT).then(|| {
+    let is_too_long =
+        step.expect.iter().any(|it| it.status == ConditionStatus::Failed && it.condition.starts_with("outage"));
+    (outage.detect > total / 2 && (timeout > LONG_ELECTION_TIMEOUT || is_too_long)).then(|| {
         let reported = step.write_outage.and_then(|outage| outage.detect);
         let detect = duration(reported.map_or(outage.detect, |detect| PACE.to_real(detect)));
         let evidence = format!(

@@ -94,7 +94,7 @@ fn step(page: &mut Document, step: &StepReport, report: &DrillReport) {
             ForecastResult::Undecided => ConditionStatus::Unknown,
         };
         let actual = Span::Muted(spans![prose(&forecast.actual)]);
-        items.push(ListItem::checked(status, spans!["Forecast: ", prose(&forecast.expected), " ", actual]));
+        items.push(ListItem::checked(status, spans!["Forecast: ", prose(&forecast.expected), ". Result: ", actual]));
     }
     items.extend(text::observations(step, report));
 

@@ -122,6 +122,14 @@ fn each_advice_rule_fires_only_on_its_trigger() {
 }
 
 #[test]
+fn outage_above_the_drills_limit_names_the_election_timeout() {
+    let (view, mut report) = healthy();
+    outage(&mut report, [300, 20, 20], 1);
+    report.steps[0].expect = vec![condition_result("outage < 100ms", ConditionStatus::Failed, "340ms")];
+    assert_eq!(advise(&view, &report)[0].rule, "slow-detection");
+}
+
+#[test]
 fn slow_motion_cluster_gets_no_timing_advice() {
     let (mut view, mut report) = healthy();
     let (_, change) = CASES.iter().find(|(rule, _)| *rule == "slow-disk").expect("the rule has a case");

@@ -78,7 +78,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, areas: &Areas, buf: &mut Buffer
     let muted = theme.style(Slot::Muted);
     let mut note = format!("{} details", state.keymap.key_of(BrowseAction::Why));
     if suggested_command(state).is_some() {
-        note = format!("{} copies the command  {note}", state.keymap.key_of(BrowseAction::Copy));
+        note = format!("{} copies the first command  {note}", state.keymap.key_of(BrowseAction::Copy));
     }
     let note = [span(note, muted)];
     let frame = PaneFrame { title: "What is wrong", note: &note, focused: false, boxed: areas.boxed };

@@ -19,6 +19,7 @@ use crate::model::{Operation, policy};
 use crate::tui::action::DrillsAction;
 use crate::tui::effect::Effect;
 use crate::tui::elements::Tone;
+use crate::tui::event_log::EventLine;
 use crate::tui::filters::matches_filter;
 use crate::tui::layout::popup;
 use crate::tui::state::{InputMode, State};
@@ -207,6 +208,11 @@ pub(crate) fn on_update(state: &mut State, update: DrillUpdate) {
         DrillUpdate::Progress(progress) => run.progress = progress,
         DrillUpdate::Ended(end) => {
             let text = format!("{}: {}; D shows the report", run.title, end.verdict);
+            // The event log keeps the verdict and the path after the report has been closed.
+            let location = end.report_dir.as_ref().map_or_default(|dir| format!("; the report is {dir}/drill.html"));
+            let line = safe(&format!("drill {}: {}{location}", run.title, end.verdict));
+            let now = state.view.now;
+            state.events.push(EventLine::remark(now, state.view.unix_time_at(now), line, Tone::Info));
             run.end = Some(end);
             if !matches!(state.mode, InputMode::Drills(_)) {
                 toast(state, Tone::Info, text);
