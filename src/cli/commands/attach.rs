@@ -37,7 +37,7 @@ pub struct AttachArguments {
     #[arg(long, value_name = "TIME", value_parser = fault_ttl)]
     pub fault_ttl: Option<Duration>,
 
-    /// Label the cluster as production on the dashboard [default: from the context]
+    /// Treat the cluster as production [default: from the context]
     #[arg(long)]
     pub production: bool,
 

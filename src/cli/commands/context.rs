@@ -66,7 +66,7 @@ pub enum ContextCommand {
         /// Console name shown to other users
         #[arg(long = "name", value_name = "NAME", value_parser = connect::name)]
         console: Option<String>,
-        /// Label the cluster as production on the dashboard
+        /// Show the cluster as production, and ask for its name before drills and loads
         #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true", hide_possible_values = true)]
         production: Option<bool>,
         #[command(flatten)]
