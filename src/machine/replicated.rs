@@ -119,7 +119,6 @@ impl ReplicatedState {
     }
 
     /// Captures the current state for a snapshot.
-    #[must_use]
     pub fn snapshot(&self) -> Frozen {
         let machine = self.machine.snapshot();
         if mutant!("snapshot_without_sessions", self.sessions.is_empty(), true) {

@@ -196,7 +196,8 @@ impl Traces {
         let mut cluster = Cluster::new(&mut self);
         for place in &self.places {
             // It has been parsed before, so this cannot fail.
-            let Ok(line) = Line::parse(&self.text[place.start as usize..place.end as usize]) else { continue };
+            let text = self.text.get(place.start as usize..place.end as usize).unwrap_or_default();
+            let Ok(line) = Line::parse(text) else { continue };
             let violation = self.violation.take_if(|(cause, _)| cause == place);
             cluster.apply_line(&line, violation.map(|(_, evidence)| evidence));
         }

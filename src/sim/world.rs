@@ -502,7 +502,7 @@ impl World<'_> {
             return self.crash(host, true, None);
         }
         let down_us = 100_000 + self.ctx.timing.below(900_000);
-        self.crash(host, true, Some(down_us).filter(|_| !self.ctx.observer.suspends_restarts))?;
+        self.crash(host, true, if self.ctx.observer.suspends_restarts { None } else { Some(down_us) })?;
         self.hosts[host].set_disk_rules(self.ctx.plan.disk.clone());
         Ok(())
     }

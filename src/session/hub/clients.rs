@@ -806,7 +806,7 @@ impl RequestState {
             ClientOutcome::Unknown { reason: FailureReason::ReplyTooLarge }
             | ClientOutcome::ReadFailed { reason: FailureReason::ValueTooLarge } => return Next::Answer(outcome),
             ClientOutcome::Unknown { reason } if self.is_repeatable => {
-                self.maybe_acted = Some(reason.clone()).filter(|_| !self.is_opening);
+                self.maybe_acted = if self.is_opening { None } else { Some(reason.clone()) };
                 (None, reason)
             }
             ClientOutcome::SessionExpired if self.maybe_acted.is_some() => {

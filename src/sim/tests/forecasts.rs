@@ -72,7 +72,7 @@ fn draw(rng: &mut Rng, view: &ClusterView) -> Option<Operation> {
                 Operation::HealLinks(links)
             }
         }
-        18 => Operation::Transfer(Some(b).filter(|_| rng.chance(1, 2))),
+        18 => Operation::Transfer(rng.chance(1, 2).then_some(b)),
         _ => Operation::Members(if rng.chance(1, 2) { MemberOperation::Remove(a) } else { MemberOperation::Demote(a) }),
     })
 }

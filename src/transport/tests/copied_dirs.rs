@@ -89,7 +89,7 @@ fn add_node_on_disk(sim: &mut Sim<'static>, disk: &Arc<Mutex<Disk>>) {
             let peer_records = Arc::new(KnownWithStarts { peers: MemoryPeers::default(), starts });
             let peers = open(TcpSpec { listen: PORT.to_owned(), peers, peer_records, ..spec(Simulated, N2) }).await?;
             let link = peers.attach(epoch, store);
-            for number in 1.. {
+            for number in 1..=u64::MAX {
                 sleep(Duration::from_millis(50)).await;
                 for to in [N1, N3] {
                     link.send(envelope(N2, to, epoch, start * MESSAGES_PER_START + number));

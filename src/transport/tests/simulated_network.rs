@@ -91,7 +91,7 @@ pub(super) fn node(sim: &mut Sim<'static>, node: NodeId, interval_ms: u64) -> Ar
             let listen = PORT.to_owned();
             let peers = open(TcpSpec { listen, peers, peer_records, ..spec(Simulated, node) }).await?;
             let mut link = peers.attach(epoch, store(node));
-            for number in 1.. {
+            for number in 1..=u64::MAX {
                 sleep(Duration::from_millis(interval_ms)).await;
                 for to in [N1, N2, N3] {
                     link.send(envelope(node, to, epoch, number));

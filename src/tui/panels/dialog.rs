@@ -371,7 +371,6 @@ pub(crate) fn handle_action(state: &mut State, action: DialogAction, key: Key) -
         (Dialog::Refusal(Refusal { command: Some(command), .. }), DialogAction::Accept) => {
             vec![Effect::Copy(ClipboardContent::Line(command.clone()))]
         }
-        (Dialog::Refusal(_), _) => Vec::new(),
         (Dialog::Arm(_), DialogAction::Accept) => accept_arm(state),
         (Dialog::Pick(pick), DialogAction::Accept) => {
             let chosen = pick.question.choices().get(pick.chosen).copied().unwrap_or(Choice::Cancel);
@@ -391,7 +390,8 @@ pub(crate) fn handle_action(state: &mut State, action: DialogAction, key: Key) -
             move_choice(pick, action, key);
             Vec::new()
         }
-        (
+        (Dialog::Refusal(_), _)
+        | (
             Dialog::Preview(_) | Dialog::Confirm(_),
             DialogAction::NextField
             | DialogAction::PreviousField
@@ -523,7 +523,7 @@ fn run_confirmed(
         (now.loses_leader, now.loses_quorum) == (confirmed.loses_leader, confirmed.loses_quorum)
             && (names_cluster || now.confirmation == confirmed.confirmation)
     };
-    if !now.as_ref().map_or(names_cluster && confirmed.is_mild(), same) {
+    if !now.as_ref().map_or_else(|| names_cluster && confirmed.is_mild(), same) {
         let now = match now {
             Some(now) if !now.is_mild() => safe(&diagnosis::describe_expected_effect(&state.view, &operation)),
             Some(_) | None => String::from("leader and quorum are now safe"),

@@ -246,7 +246,7 @@ impl Harness {
         let same_term = envelope.term == status.hard_state.current_term;
         let local_entry = |index: Index| match self.raft.entry(index) {
             Some(entry) => Some((entry.term, entry.chain)),
-            None => Some((self.base.position.term, self.base.chain)).filter(|_| index == self.base.position.index),
+            None => (index == self.base.position.index).then_some((self.base.position.term, self.base.chain)),
         };
         let term_at = |index: Index| local_entry(index).map(|(term, _)| term);
         let two_leaders = same_term && status.leader.is_some_and(|leader| leader != envelope.from);
