@@ -37,7 +37,12 @@
 //! | Learn about the architecture | `docs/internals/architecture.md` |
 #![cfg_attr(
     not(feature = "console"),
-    allow(dead_code, unused_imports, reason = "only the console and the simulator use some internal items")
+    allow(
+        dead_code,
+        unused_imports,
+        unreachable_pub,
+        reason = "only the console and the simulator use some internal items"
+    )
 )]
 
 // The hidden modules are `pub` only for the binary and its tests. They are not part of the API and

@@ -69,7 +69,7 @@ impl Topic {
     }
 }
 
-/// Formats the topic in the syntax of [`Topic::parse`].
+/// Formats the topic in the syntax of `Topic::parse`.
 impl fmt::Display for Topic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
