@@ -5,7 +5,7 @@
 #   The setups are files, native, etcd, k3s, nats, vault, nomad and consul. For no baseline, pass -.
 #
 # In each of the ROUNDS (5), the programs take turns. A cell is the median wall time, or `failed`. A command that
-# takes over 3 s runs once. A large store has KEYS (300,000) keys.
+# takes over 3 s runs once, and the baseline is stopped after 30 s. A large store has KEYS (300,000) keys.
 # It needs root, the packages in tests/packages.txt, and `tests/servers.sh etcd-3.5 nats vault nomad consul`.
 set -eo pipefail
 [ $# -gt 0 ] || { echo "usage: $0 PROGRAM [BASELINE [SETUP…]]" >&2; exit 64; }
@@ -45,7 +45,7 @@ time_once() (
   eval "${BEFORE:-}" >/dev/null 2>&1 || true
   began=${EPOCHREALTIME/./}
   # A health check exits with 1 if it has a warning.
-  eval "$1" >out 2>>errors </dev/null || [ $? = "${ALSO_FINE:-0}" ] || { echo failed; exit; }
+  eval "$1" >out 2>>errors </dev/null || [[ $? = @("${ALSO_FINE:-0}"|124) ]] || { echo failed; exit; }
   echo $((${EPOCHREALTIME/./} - began))
   wait
 )
@@ -69,7 +69,10 @@ compare() {
   echo "| $SETUP | $1 | $(median times0) | $(median times1) | $(median times2) |"
 }
 
-ours() { "$OURS" "$@"; }
+ours() {
+  # Only a baseline gets a limit, because `timeout` costs a millisecond.
+  if [ "$OURS" = "$program" ]; then "$OURS" "$@"; else timeout 30 "$OURS" "$@"; fi
+}
 
 # attached SUBCOMMAND…
 attached() {
@@ -87,7 +90,7 @@ writes() { seq -f '{"op":1,"f":"set","k":"user/%08g","a":"'"$(printf '%0100d' 0)
 observing() {
   compare 'member list' 'attached member list' "$1"
   compare 'status, its table' first_table "$2"
-  ALSO_FINE=1 compare check 'attached check'
+  ALSO_FINE=1 compare check 'attached check --expect 3'
   ALSO_FINE=1 compare why 'attached why'
   compare forecast 'attached forecast crash leader'
 }

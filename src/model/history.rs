@@ -247,8 +247,8 @@ impl ClusterHistory {
         self.interruptions.iter().filter(move |outage| outage.ended.is_none_or(|ended| ended > since))
     }
 
-    /// Returns the history as it was known at `now`.
-    pub(crate) fn until(&self, now: ClusterTime) -> Self {
+    /// Returns the history as it was known at `now`, with the latest `depth` items of each kind.
+    pub(crate) fn until(&self, now: ClusterTime, depth: usize) -> Self {
         let is_over = |at: &ClusterTime| *at <= now;
         let known = |began: ClusterTime| began <= now;
         let interruption = |item: &Interruption| Interruption {
@@ -260,26 +260,33 @@ impl ClusterHistory {
         let incident = |item: &Incident| Incident { ended: item.ended.filter(is_over), ..item.clone() };
         let samples = self.samples.iter().chain(&self.current_sample).take_while(|item| known(item.at)).copied();
         let lone = |item: &LoneCandidate| LoneCandidate { returned: item.returned.filter(|it| known(it.at)), ..*item };
+        let elections = self.elections.iter().rev().filter(|(_, began)| known(**began)).take(depth);
+
+        // An incident that lasts is kept, however many have come and gone since.
+        let too_many = self.incidents.iter().filter(|item| known(item.began)).count().saturating_sub(depth);
+        let incidents = self.incidents.iter().filter(|item| known(item.began)).enumerate();
+        let incidents = incidents.filter(|(place, item)| *place >= too_many || item.ended.is_none_or(|at| at > now));
         Self {
             transfers: self.transfers.clone(),
             lone_candidates: self.lone_candidates.iter().map(lone).collect(),
-            leaders: self.leaders.iter().filter(|item| known(item.since)).copied().collect(),
-            elections: self
-                .elections
-                .iter()
-                .filter(|(_, began)| known(**began))
-                .map(|(term, began)| (*term, *began))
-                .collect(),
-            interruptions: self.interruptions.iter().filter(|item| known(item.began)).map(interruption).collect(),
+            leaders: latest(&self.leaders, depth, |item| known(item.since)).copied().collect(),
+            elections: elections.map(|(term, began)| (*term, *began)).collect(),
+            interruptions: latest(&self.interruptions, depth, |item| known(item.began)).map(interruption).collect(),
             lags: self.lags.iter().filter(|item| known(item.at)).copied().collect(),
             journals: Arc::clone(&self.journals),
             samples: Arc::new(samples.collect()),
             current_sample: None,
             blind_at: self.blind_at.filter(is_over),
             recorded: None,
-            incidents: self.incidents.iter().filter(|item| known(item.began)).map(incident).collect(),
+            incidents: incidents.map(|(_, item)| incident(item)).collect(),
         }
     }
+}
+
+/// Returns the latest `count` of the items that are known, oldest first.
+fn latest<T>(items: &[T], count: usize, is_known: impl Fn(&T) -> bool) -> impl Iterator<Item = &T> {
+    let newest_first: Vec<_> = items.iter().rev().filter(|item| is_known(item)).take(count).collect();
+    newest_first.into_iter().rev()
 }
 
 /// A period in which writes were slow or stalled.

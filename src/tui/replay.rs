@@ -28,6 +28,9 @@ use crate::raft::{Event, EventKind};
 use crate::recording::{Record, RecordedLayout, Recording, TimedRecord};
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
+/// The depth of the past in the frames of an export. It is that of a live session.
+const RECENT: usize = 64;
+
 /// The index of normal speed in [`SPEEDS`].
 const NORMAL_SPEED: usize = 4;
 
@@ -81,6 +84,8 @@ pub struct Replay {
     records: Vec<TimedRecord>,
     played: usize,
     position: Position,
+    /// How many of the latest leaders, outages and incidents a moment is shown with.
+    depth: usize,
 }
 
 impl Replay {
@@ -164,6 +169,7 @@ impl Replay {
             recording,
             events,
             entry_history,
+            depth: usize::MAX,
             past,
             trends: Arc::default(),
             layouts: Vec::new(),
@@ -420,19 +426,39 @@ impl Replay {
         let after = || self.records.iter().find_map(|recorded| view_in(&recorded.record));
         let mut view = here.or_else(before).or_else(after).unwrap_or_default();
         view.history =
-            Arc::new(ClusterHistory { recorded: view.history.recorded.clone(), ..self.past.until(view.now) });
+            Arc::new(ClusterHistory { recorded: view.history.recorded.clone(), ..self.past.until(view.now, self.depth) });
         Arc::new(view)
+    }
+
+    /// Calls `film` while each moment has only its recent past, as on a live dashboard. Otherwise
+    /// each of many frames would copy all that came before it.
+    pub(crate) fn with_recent_past<T>(&mut self, film: impl FnOnce(&mut Self) -> T) -> T {
+        let depth = std::mem::replace(&mut self.depth, RECENT);
+        let result = film(self);
+        self.depth = depth;
+        result
     }
 
     /// Loads the current moment into `state`, keeping the user's layout, colors and selection.
     pub(crate) fn show(&self, state: &mut State) {
         let view = self.view();
         let is_played = |line: &&EventLine| event_time_us(line) <= view.now.as_signed_micros();
-        let past = || self.events.lines.iter().filter(is_played);
+
         // As on the live dashboard, drop old routine events before old milestones.
-        let dropped = past().count().saturating_sub(MAX_EVENTS);
-        let kept = past().enumerate().filter(|(index, line)| *index >= dropped || line.milestone.is_some());
-        let lines: std::collections::VecDeque<_> = kept.map(|(_, line)| line.clone()).collect();
+        let mut lines = std::collections::VecDeque::new();
+        let mut milestones = 0;
+        // The tallest screen of an export shows 200 lines.
+        let depth = self.depth.saturating_mul(4);
+        for line in self.events.lines.iter().rev().filter(is_played) {
+            let is_recent = lines.len() < MAX_EVENTS.min(depth);
+            if is_recent || line.milestone.is_some() {
+                milestones += usize::from(line.milestone.is_some());
+                lines.push_front(line.clone());
+            }
+            if milestones == depth {
+                break;
+            }
+        }
         let newest = lines.back().map_or(0, |line| line.serial);
         let at = state.events.cursor.filter(|at| at.selected <= newest && at.top <= newest);
         state.events = EventLog {

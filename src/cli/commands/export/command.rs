@@ -101,7 +101,7 @@ fn asciicast(canvas: &mut Canvas, mut replay: Replay, (width, height): (u16, u16
     replay.skip_startup();
     let name = replay.view().name.clone();
     let mut lines = vec![json!({ "version": 2, "width": width, "height": height, "title": name }).to_string()];
-    let frames = canvas.play(&mut replay, FRAME_INTERVAL_MS, super::story::MAX_FRAMES);
+    let frames = replay.with_recent_past(|replay| canvas.play(replay, FRAME_INTERVAL_MS, super::story::MAX_FRAMES));
     let seconds = |ms: u64| ms as f64 / 1_000.0;
     lines.extend(frames.iter().map(|(at_ms, text)| json!([seconds(*at_ms), "o", text]).to_string()));
     lines.join("\n") + "\n"

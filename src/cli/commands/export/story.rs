@@ -237,7 +237,7 @@ impl ReplayData {
         let mut sent = SentMessages::new();
         for &at_ms in times.iter().step_by(times.len().div_ceil(MAX_FRAMES).max(1)) {
             replay.seek(Seek::By(at_ms.cast_signed() - replay.position().at_ms.cast_signed()));
-            let view = replay.view();
+            let view = replay.with_recent_past(|replay| replay.view());
             let at_ms = at_ms - first_ms;
             clock.push((at_ms, view.now));
             push_if_changed(&mut cluster, at_ms, cluster_frame(&view, &mut strings));
