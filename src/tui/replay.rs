@@ -425,8 +425,10 @@ impl Replay {
         };
         let after = || self.records.iter().find_map(|recorded| view_in(&recorded.record));
         let mut view = here.or_else(before).or_else(after).unwrap_or_default();
-        view.history =
-            Arc::new(ClusterHistory { recorded: view.history.recorded.clone(), ..self.past.until(view.now, self.depth) });
+        view.history = Arc::new(ClusterHistory {
+            recorded: view.history.recorded.clone(),
+            ..self.past.until(view.now, self.depth)
+        });
         Arc::new(view)
     }
 

@@ -15,15 +15,13 @@ use crate::model::exchange::RequestError;
 use crate::model::narrate::safe;
 use crate::util::sync::lock;
 
-/// The maximum number of idle connections to keep open.
-const IDLE_MAX: usize = 64;
-
 pub(super) const STATUS: &str = "Maintenance/Status";
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone)]
 pub(super) struct Api {
     pub(super) member: Arc<Member>,
+    /// All connections stay open. If a burst of calls closed some each time, the machine would run out of ports.
     idle: Arc<Mutex<Vec<Channel>>>,
     /// The expected cluster ID and member ID. If set, calls are sent only to a server with these
     /// IDs.
@@ -116,9 +114,7 @@ impl Api {
     ) -> Result<Reply, RequestError> {
         let mut channel = self.channel(method).await?;
         let reply = self.call_on(&mut channel, method, request, timeout).await;
-        let mut idle = lock(&self.idle);
-        idle.truncate(IDLE_MAX - 1);
-        idle.push(channel);
+        lock(&self.idle).push(channel);
         reply
     }
 

@@ -190,3 +190,22 @@ fn inspect_counts_by_prefix_hides_values_and_rejects_damage() {
         assert_eq!(inspect().code, code, "{length} bytes");
     }
 }
+
+#[test]
+#[ignore = "needs etcd"]
+fn client_keeps_its_connections_through_bursts_of_writes() {
+    let Some(etcd) = Etcd::start(&[]) else { return };
+    let leader = etcd.leader().0;
+    let shell = crate::support::shell::Shell::new();
+    let writes = r#"seq -f '{"op":1,"f":"set","k":"key%g","a":"v"}' 20000"#;
+    let output = shell.run(&format!("{writes} | raft-tui client --access operator --endpoints {}", etcd.endpoint(leader)));
+    assert_eq!(output.stdout.lines().count(), 20_000);
+
+    // A closed connection stays in the kernel's table for a minute. At most 1,024 calls run at once.
+    let host: std::net::Ipv4Addr = etcd.host(leader).parse().unwrap();
+    let remote = format!("{:08X}:", u32::from_le_bytes(host.octets()));
+    let table = fs::read_to_string("/proc/net/tcp").unwrap();
+    let to_leader = |line: &&str| line.split_whitespace().nth(2).is_some_and(|to| to.starts_with(&remote));
+    let connections = table.lines().filter(to_leader).count();
+    assert!((1..1_500).contains(&connections), "{connections}");
+}
