@@ -92,7 +92,9 @@ impl<'a> Sources<'a> {
         let is_dialed =
             |member: &&Id| self.cluster.addresses(**member).iter().any(|it| group.quote.contains(&format!("{it}: ")));
         let named = others.iter().find(|member| self.cluster.name(**member) == peer);
-        named.or_else(|| others.iter().find(is_dialed)).copied().or_else(|| self.cluster.member_on_host(peer))
+        let known = named.or_else(|| others.iter().find(is_dialed)).copied();
+        // raft-tui's own nodes dial only the peer port, so another port on a host is another node.
+        if is_logged_once(group) { known } else { known.or_else(|| self.cluster.member_on_host(peer)) }
     }
 
     fn complaints(&self) -> impl Iterator<Item = Complaint<'a>> {
