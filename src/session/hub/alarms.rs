@@ -67,9 +67,11 @@ impl AlarmLog {
             self.known.push((Alarm { number: self.last_number, since: now, ..alarm }, real_now));
         }
         // Clear a `Diverged` alarm as soon as it is no longer reported, because new evidence may
-        // point to a different member.
-        let grace =
-            |alarm: &Alarm| if matches!(alarm.kind, AlarmKind::Diverged { .. }) { Duration::ZERO } else { CLEAR_AFTER };
+        // point to a different member. Founders that have met never wait again.
+        let grace = |alarm: &Alarm| match alarm.kind {
+            AlarmKind::Diverged { .. } | AlarmKind::Meeting { .. } => Duration::ZERO,
+            _ => CLEAR_AFTER,
+        };
         self.known.retain(|(alarm, seen)| real_now.since(*seen) <= grace(alarm));
         self.known.iter().map(|(alarm, _)| alarm.clone()).collect()
     }
