@@ -2,7 +2,7 @@
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::support::command::{CommandOutput, clean_command, run, run_with};
+use crate::support::command::{CommandOutput, run, run_with};
 use crate::support::etcd::program;
 use crate::support::processes::pids_matching;
 use crate::support::terminal::Terminal;
@@ -34,15 +34,12 @@ fn dashboard_injects_faults_and_members_exit_with_console() {
         &["--engine", "etcd", "-n", "3", "--program", &program],
         &[("TMPDIR", &data)],
     );
-    // etcd 3.4 does not use pre-vote by default.
-    let version = clean_command(&program).arg("--version").output().expect("etcd should run").stdout;
-    let isolated_role = if version.starts_with(b"etcd Version: 3.4") { "n1 ◆ CANDIDATE" } else { "pre-vote" };
     for (keys, shown) in [
         ("", "1 more node may fail"),
         ("sSET city Oslo\r", "Oslo: stored (term"),
         ("1c", "n1 ✗ DOWN"),
         ("r", "n1 is running"),
-        ("i", isolated_role),
+        ("i", "cut off from"),
         ("H", "1 more node may fail"),
         ("RLIST\r", "(read from"),
         ("P", "n1 ‖ FROZEN"),

@@ -198,7 +198,8 @@ fn client_keeps_its_connections_through_bursts_of_writes() {
     let leader = etcd.leader().0;
     let shell = crate::support::shell::Shell::new();
     let writes = r#"seq -f '{"op":1,"f":"set","k":"key%g","a":"v"}' 20000"#;
-    let output = shell.run(&format!("{writes} | raft-tui client --access operator --endpoints {}", etcd.endpoint(leader)));
+    let output =
+        shell.run(&format!("{writes} | raft-tui client --access operator --endpoints {}", etcd.endpoint(leader)));
     assert_eq!(output.stdout.lines().count(), 20_000);
 
     // A closed connection stays in the kernel's table for a minute. At most 1,024 calls run at once.

@@ -157,10 +157,11 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
     let arguments = ["attach", &address, "--ascii"];
     let mut masked = Terminal::start(160, 50, &arguments);
     let mut unmasked = Terminal::start(160, 50, &["attach", &address, "--mask-values=false"]);
+    for terminal in [&mut masked, &mut unmasked] {
+        terminal.until_shown("1 of 1 up");
+        terminal.press("E");
+    }
     masked.until_shown("values masked");
-    unmasked.until_shown("1 of 1 up");
-    unmasked.press("E");
-    masked.press("E");
     let watched = std::thread::scope(|scope| {
         let watches = [
             vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=true"],

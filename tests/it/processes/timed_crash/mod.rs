@@ -249,7 +249,7 @@ fn drills_need_no_hook_or_are_refused_before_any_fault() {
     }
     assert!(nodes.ids().into_iter().all(|id| !nodes.log(id).contains("audit: crash")));
     let suite = drill(&["replace-member", "kill-follower"]);
-    assert!(suite.contains_all(&["was down and has restarted", "without a result: "]), "{suite:?}");
+    assert!(suite.contains_all(&["was down and has restarted", "1 held, 0 broke, 1 not run"]), "{suite:?}");
 }
 
 #[cfg(target_os = "linux")]
