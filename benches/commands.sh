@@ -5,7 +5,7 @@
 #   The setups are files, native, etcd, k3s, nats, vault, nomad and consul. For no baseline, pass -.
 #
 # In each of the ROUNDS (5), the programs take turns. A cell is the median wall time, or `failed`. A command that
-# takes over 3 s runs once, and the baseline is stopped after 30 s. A large store has KEYS (300,000) keys.
+# takes over 3 s runs once, and the baseline is stopped after 30 s. All setups take about 15 minutes. A large store has KEYS (300,000) keys.
 # It needs root, the packages in tests/packages.txt, and `tests/servers.sh etcd-3.5 nats vault nomad consul`.
 set -eo pipefail
 [ $# -gt 0 ] || { echo "usage: $0 PROGRAM [BASELINE [SETUP…]]" >&2; exit 64; }
