@@ -1,4 +1,4 @@
-//! A cluster of the last release is upgraded node by node while clients write. `tests/upgrade.sh`
+//! A cluster of the last release is upgraded node by node while clients write, and taken back. `tests/upgrade.sh`
 //! builds that release and runs this test.
 
 use std::path::{Path, PathBuf};
@@ -55,7 +55,6 @@ fn rolling_upgrade_under_load_applies_every_write_once() {
     let mut nodes = Nodes::prepare(3, &["--snapshot-entries", "1000"]);
     nodes.use_program(&earlier_program());
     nodes.start_all();
-    nodes.use_program(Path::new(PROGRAM));
     let runtime = tokio::runtime::Runtime::new().expect("the runtime should start");
     let client = raft_tui::Client::builder(nodes.ids().into_iter().map(|id| nodes.control(id)));
     let client = client.token_file(nodes.path("tokens")).client_timeout(TIMEOUT);
@@ -73,17 +72,20 @@ fn rolling_upgrade_under_load_applies_every_write_once() {
         let clients = (0..CLIENTS).map(|number| increment_until_stopped(client, number, stop, acknowledged));
         scope.spawn(|| runtime.block_on(futures_util::future::join_all(clients)));
         let upgrade = scope.spawn(|| {
-            for id in nodes.ids() {
-                write_more();
-                assert!(nodes.terminate(id).success(), "{}", nodes.stderr_tail(id));
-                write_more();
-                nodes.restart(id);
-                let versions =
-                    until("all nodes are in sync", || Some(versions_in_sync(&nodes)).filter(|all| all.len() == 3));
-                println!(
-                    "upgraded n{id} after {} writes; the nodes run {versions:?}",
-                    acknowledged.load(Ordering::SeqCst)
-                );
+            for (program, is_new) in [(PathBuf::from(PROGRAM), true), (earlier_program(), false)] {
+                nodes.use_program(&program);
+                let mut versions = Vec::new();
+                for id in nodes.ids() {
+                    write_more();
+                    assert!(nodes.terminate(id).success(), "{}", nodes.stderr_tail(id));
+                    write_more();
+                    nodes.restart(id);
+                    versions =
+                        until("all nodes are in sync", || Some(versions_in_sync(&nodes)).filter(|all| all.len() == 3));
+                    let writes = acknowledged.load(Ordering::SeqCst);
+                    println!("restarted n{id} after {writes} writes; the nodes run {versions:?}");
+                }
+                assert!(versions.iter().all(|it| (it == env!("CARGO_PKG_VERSION")) == is_new), "{versions:?}");
             }
             write_more();
         });
@@ -92,7 +94,6 @@ fn rolling_upgrade_under_load_applies_every_write_once() {
         stop.store(true, Ordering::SeqCst);
         upgraded.expect("the upgrade should succeed");
     });
-    assert_eq!(versions_in_sync(&nodes), [env!("CARGO_PKG_VERSION"); 3]);
     println!("{} writes were acknowledged, and each was applied exactly once", acknowledged.load(Ordering::SeqCst));
 }
 
