@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Serialize, Serializer};
 
+use super::bursts::REPEATING;
 use super::causes::{self, Cause};
 use super::complaints::Topic;
 use super::downtime::{Reason, Timelines};
@@ -248,9 +249,16 @@ impl Report {
         let names_leader = !timelines.leaders.is_empty() || !periods.is_empty();
         let is_quiet =
             remarks.iter().all(|it| it.weight == Weight::Aside) && !complaints.iter().any(|it| it.is_unexplained);
+        // A warning among the last lines may be the first sign of a fault.
+        let is_last = |it: &Complaint| it.last_at.is_some_and(|at| at.0 + REPEATING >= timelines.end);
+        let ends_with_warning = complaints.iter().any(|it| it.other_program.is_none() && is_last(it));
         let first = if has_remark_first { remarks.first() } else { findings.first() };
         let mut report = Self {
-            is_healthy: findings.is_empty() && is_quiet && names_leader && cluster.resets.is_empty(),
+            is_healthy: findings.is_empty()
+                && is_quiet
+                && !ends_with_warning
+                && names_leader
+                && cluster.resets.is_empty(),
             next_step: first.filter(|it| it.weight != Weight::Aside).map(|it| overview::sentence(&it.next_step)),
             library: cluster.raft.map(Library::name),
             findings,

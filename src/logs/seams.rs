@@ -58,6 +58,10 @@ pub(super) struct Seams {
     jump: Option<usize>,
     name: Option<String>,
     is_name_due: bool,
+    /// Whether the last name came without a time, and no time has followed. Vault states it before its banner.
+    has_just_been_named: bool,
+    /// The latest time before the held banner, in the form of `spans`.
+    before_banner: [Option<i64>; 4],
     /// The first and the latest time of the source. Only times with the same parts can be compared.
     spans: [Option<(i64, i64)>; 4],
 }
@@ -105,8 +109,12 @@ impl Seams {
 
         if is_telling && signs.is_banner {
             self.banner = Some(index);
-            self.is_name_due = true;
+            self.is_name_due = !self.has_just_been_named;
+            if signs.time.is_none() {
+                self.before_banner = self.spans.map(|span| Some(span?.1));
+            }
         }
+        self.has_just_been_named = signs.time.is_none() && (self.has_just_been_named || signs.name.is_some());
         // One line can be late after a stall, so it takes a second one to show a jump.
         if is_telling && goes_back && self.jump.is_some() {
             return Decision::Release(self.release());
@@ -119,6 +127,7 @@ impl Seams {
                 self.jump.get_or_insert(start);
                 let released = self.release();
                 self.name = Some(name.to_owned());
+                self.has_just_been_named = signs.time.is_none();
                 return Decision::Release(released);
             }
             self.name = Some(name.to_owned());
@@ -139,6 +148,7 @@ impl Seams {
         let mut old = std::mem::take(&mut self.held);
         let banner = self.banner.take();
         (self.held_bytes, self.is_name_due) = (0, false);
+        self.before_banner = [None; 4];
         let Some(jump) = self.jump.take() else { return Released { old, ..Released::default() } };
 
         // A banner belongs to the first line with a time that follows it.
@@ -153,7 +163,9 @@ impl Seams {
     fn goes_back(&mut self, time: Timestamp) -> bool {
         let parts = usize::from(time.has_year) * 2 + usize::from(time.has_zone);
         let (first, latest) = self.spans[parts].get_or_insert((time.us, time.us));
-        let is_earlier = Timestamp { us: time.us + DISORDER, ..time }.is_before(Timestamp { us: *latest, ..time });
+        let is_before = |us: i64| time.is_before(Timestamp { us, ..time });
+        // Threads write out of order, but a new process writes nothing before the end of the last one.
+        let is_earlier = is_before(*latest - DISORDER) || self.before_banner[parts].is_some_and(is_before);
         if !is_earlier {
             *latest = if time.us + DISORDER < *latest { time.us } else { time.us.max(*latest) };
         }

@@ -144,9 +144,15 @@ impl<'a> Sources<'a> {
 
     /// A follower of hashicorp/raft calls nobody but its leader, so its earlier complaints say nothing about the end.
     fn has_stopped_calling(&self, witness: Id, last: i64) -> bool {
-        let mut later = between(&self.cluster.events, last, i64::MAX).iter();
-        self.cluster.raft == Some(Library::Hashicorp)
-            && later.any(|it| it.is(event::Kind::Follower) && it.is_by(witness))
+        if self.cluster.raft != Some(Library::Hashicorp) {
+            return false;
+        }
+        // Its last calls may time out after it has found a leader.
+        let roles =
+            between(&self.cluster.events, last - RETRY, i64::MAX).iter().filter(|it| it.is_role() && it.is_by(witness));
+        let has_leader =
+            roles.clone().next_back().is_some_and(|it| it.is(event::Kind::Follower) && it.fact.peer.is_some());
+        has_leader || roles.clone().any(|it| it.is(event::Kind::Follower) && it.at() >= last)
     }
 
     /// Whether a line shows that the peer is back.
@@ -160,7 +166,11 @@ impl<'a> Sources<'a> {
             }
             Some(member) => self.timelines.return_after(member, since).is_some(),
             // Logs with Raft messages may call a peer by its ID here and by its address there, so any peer counts.
-            None => connections.any(|it| self.cluster.raft.is_some() || group.peer.is_none() || it.peer == group.peer),
+            None if self.cluster.raft.is_some() || group.peer.is_none() => connections.next().is_some(),
+            None => connections.any(|it| {
+                it.peer == group.peer
+                    || it.peer.as_deref().is_some_and(|peer| group.quote.contains(&format!("{peer}: ")))
+            }),
         }
     }
 }

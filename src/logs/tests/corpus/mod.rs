@@ -63,6 +63,7 @@ struct Finding {
     /// Only quoted in failures.
     text: String,
     last_at: Option<Time>,
+    last_words: Vec<String>,
 }
 
 impl Finding {

@@ -184,7 +184,7 @@ pub(super) struct Excerpt<'a> {
     pub cut: i64,
     pub logs: Vec<Log<'a>>,
     /// Says where they begin.
-    start: String,
+    pub start: String,
 }
 
 impl Excerpt<'_> {

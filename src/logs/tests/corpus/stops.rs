@@ -7,7 +7,7 @@ use super::forms::{self, File};
 use super::invariance::{common_name, excerpts};
 use super::sets::{Excerpt, own_time};
 use super::truth::State;
-use super::{SECOND, Tally, document, utc_micros};
+use super::{Finding, SECOND, Tally, document, utc_micros};
 use crate::util::sweep::sample;
 
 /// Returns what a product logs when it gets SIGTERM.
@@ -27,7 +27,9 @@ fn shutdown(product: &str, at: i64) -> String {
 /// Returns the kind of each ongoing finding, with each member that logs it.
 fn faults(excerpt: &Excerpt, files: &[File]) -> BTreeSet<String> {
     let mut faults = BTreeSet::new();
-    for finding in document(files).findings.iter().filter(|finding| finding.is_ongoing()) {
+    // Peers that miss a member after its shutdown, and then stop too, look like any cluster that is shut down.
+    let is_fault = |finding: &&Finding| finding.is_ongoing() && !finding.text.ends_with("after a shutdown");
+    for finding in document(files).findings.iter().filter(is_fault) {
         faults.extend(
             finding.members.iter().map(|name| format!("{} in {}", finding.kind, common_name(excerpt.set, name))),
         );
@@ -59,7 +61,10 @@ fn a_clean_stop_at_the_end_hides_no_fault() {
             }
         }
         let after = faults(&excerpt, &files);
-        let mut found: Vec<_> = before.difference(&after).map(|fault| format!("lost: {fault}")).collect();
+        // A missing leader is only a symptom while the same member's lost peers are still reported.
+        let is_symptom = |fault: &&String| after.contains(&fault.replace("no-leader in", "unreachable in"));
+        let mut found: Vec<_> =
+            before.difference(&after).filter(|it| !is_symptom(it)).map(|fault| format!("lost: {fault}")).collect();
         if let Some(cause) = cause.filter(|_| excerpt.cut >= excerpt.set.end()) {
             found.extend(problems(&files, &cause.text));
         }
