@@ -14,8 +14,8 @@ use crate::model::hindrance::Hindrance;
 use crate::model::impact::{self, shortest_election_timeout};
 use crate::model::projection::project;
 use crate::model::{
-    ClusterView, EntriesAtRisk, ExpectedWrites, FollowerProgress, Forecast, Hosting, LinkRule, NodeView, Operation,
-    RunState,
+    ClusterView, ConnectFailure, EntriesAtRisk, ExpectedWrites, FollowerProgress, Forecast, Hosting, LinkRule,
+    NodeView, Operation, RunState,
 };
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, LogPosition, NodeId};
@@ -55,7 +55,7 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
     }
     let timers = Timers::of(&now, leader);
     let sent = [drop_unsynced(view, &mut projected), reachable_log_positions(&now, &projected)].concat();
-    let best = best_case(&projected);
+    let best = best_case(&projected, &now);
     let worst = worst_case(&projected, &now, &timers);
     let best = Scenario::of(leader, best, &sent);
     let worst = Scenario::of(leader, worst, &sent);
@@ -176,7 +176,7 @@ fn drop_unsynced(view: &ClusterView, projected: &mut ClusterView) -> Vec<(NodeId
 
 /// Returns an optimistic copy of `projected`. Degraded links and slow disks work normally, and all
 /// log repairs are done.
-fn best_case(projected: &ClusterView) -> ClusterView {
+fn best_case(projected: &ClusterView, now: &Evidence<'_>) -> ClusterView {
     let mut best = projected.clone();
     best.links.retain(|link| match link.rule {
         LinkRule::Delay { delay_us, .. } => ClusterDuration::from_micros(delay_us) >= INFINITE_DELAY,
@@ -184,6 +184,14 @@ fn best_case(projected: &ClusterView) -> ClusterView {
     });
     best.links.iter_mut().for_each(|link| link.rule = impact::CUT);
     for node in &mut best.nodes {
+        // Its host refuses this console, and its leader hears nothing from it either.
+        let is_silent = now.view.node(node.id).is_some_and(|it| matches!(now.presence(it), Presence::Silent { .. }));
+        if is_silent
+            && matches!(node.run_state, RunState::Unreachable { .. })
+            && node.failure() == Some(ConnectFailure::Refused)
+        {
+            node.run_state = RunState::Paused;
+        }
         node.followers.iter_mut().flatten().for_each(|follower| follower.counted = true);
         if let Some(report) = &mut node.native {
             report.status.quarantined = false;

@@ -244,3 +244,23 @@ fn unexpected_election_winner_leaves_forecast_undecided() {
     let past = tracker.record_view(&mut after_failover()).expect("the forecast should be decided");
     assert_eq!(past.result, Some(ForecastEvaluation::Inconclusive(InconclusiveReason::ChanceWinner(NodeId(4)))));
 }
+
+#[test]
+fn member_that_refuses_the_console_and_is_silent_to_its_leader_counts_as_down() {
+    use crate::model::ConnectFailure;
+
+    for (failure, writes) in
+        [(ConnectFailure::Refused, ExpectedWrites::Stop), (ConnectFailure::Timeout, ExpectedWrites::Unsure)]
+    {
+        // n3 leads five nodes.
+        let mut view = crate::support::views::attached();
+        for node in &mut view.nodes[..2] {
+            node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: String::new() };
+            node.connection.as_mut().unwrap().failure = Some(failure);
+        }
+        for follower in view.nodes[2].followers.iter_mut().flatten().filter(|it| it.id <= NodeId(2)) {
+            follower.silence = Some(ClusterDuration::from_secs(10));
+        }
+        assert_eq!(forecast_for(&view, "crash leader").unwrap().writes, writes);
+    }
+}
