@@ -303,7 +303,8 @@ impl dyn NodeHandle {
         const NO: Supported = Supported::No(READ_ONLY);
         let supported = self.capabilities();
         if !supported.clients {
-            capabilities.clients = NO;
+            capabilities.clients =
+                Supported::No("this cluster is read-only: even reading its keys needs --access operator");
         }
         if !supported.admin {
             capabilities.admin = NO;
