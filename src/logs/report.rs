@@ -104,6 +104,14 @@ pub(super) struct Complaint {
 }
 
 impl Complaint {
+    /// Whether it rules out an all-clear. A warning among the last lines may be the first sign of a fault.
+    fn is_suspect(&self, end: i64) -> bool {
+        let is_last = self.last_at.is_some_and(|at| at.0 + REPEATING >= end);
+        self.is_unexplained || (is_last && self.other_program.is_none())
+    }
+}
+
+impl Complaint {
     /// A group `is_covered` if it only accompanied a start, a downtime or an election that is over.
     fn new(cluster: &Cluster, group: Group, is_covered: bool) -> Self {
         // A start is also when a server reports damaged data, so the time alone does not make a line harmless.
@@ -247,18 +255,11 @@ impl Report {
         let trace =
             trace::lines(cluster, &timelines, &leaderships[earlier..], &periods, &findings, since, warnings.len());
         let names_leader = !timelines.leaders.is_empty() || !periods.is_empty();
-        let is_quiet =
-            remarks.iter().all(|it| it.weight == Weight::Aside) && !complaints.iter().any(|it| it.is_unexplained);
-        // A warning among the last lines may be the first sign of a fault.
-        let is_last = |it: &Complaint| it.last_at.is_some_and(|at| at.0 + REPEATING >= timelines.end);
-        let ends_with_warning = complaints.iter().any(|it| it.other_program.is_none() && is_last(it));
+        let is_quiet = remarks.iter().all(|it| it.weight == Weight::Aside)
+            && !complaints.iter().any(|it| it.is_suspect(timelines.end));
         let first = if has_remark_first { remarks.first() } else { findings.first() };
         let mut report = Self {
-            is_healthy: findings.is_empty()
-                && is_quiet
-                && !ends_with_warning
-                && names_leader
-                && cluster.resets.is_empty(),
+            is_healthy: findings.is_empty() && is_quiet && names_leader && cluster.resets.is_empty(),
             next_step: first.filter(|it| it.weight != Weight::Aside).map(|it| overview::sentence(&it.next_step)),
             library: cluster.raft.map(Library::name),
             findings,
