@@ -215,15 +215,16 @@ fn decode_record(bytes: &[u8], path: &Path) -> Result<Record, StorageError> {
         return Err(corrupt("it is not a list of peers"));
     }
     let Some((format, rest)) = rest.split_first_chunk::<4>() else { return Err(corrupt("it is too short")) };
-    let found = u32::from_le_bytes(*format);
-    if found > FORMAT {
-        return Err(StorageError::NewerFormat { path: path.to_owned(), found, supported: FORMAT });
-    }
     let Some((covered, checksum)) = bytes.split_last_chunk::<CHECKSUM_BYTES>() else {
         return Err(corrupt("it is too short"));
     };
     if u128::from_le_bytes(*checksum) != xxh3_128(covered) {
         return Err(corrupt("its checksum is wrong"));
+    }
+    // Trust the format version only after the checksum has been verified.
+    let found = u32::from_le_bytes(*format);
+    if found > FORMAT {
+        return Err(StorageError::NewerFormat { path: path.to_owned(), found, supported: FORMAT });
     }
     let list = rest.split_first_chunk::<4>().and_then(|(length, rest)| {
         let (list, after) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;

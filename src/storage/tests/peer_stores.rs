@@ -133,7 +133,6 @@ fn corrupt_peers_file_error_suggests_a_fix() {
             StorageError::Corrupt { why, .. } => {
                 assert!(why.contains("Then run `rm "), "{why}");
             }
-            StorageError::NewerFormat { .. } => assert!((8..12).contains(&offset), "{offset}"),
             error => panic!("{error}"),
         }
         files.flip_bit(&path, offset);
