@@ -278,7 +278,7 @@ impl Report {
 
     fn load_table(&self, text: &mut String, profile: Profile, value_bytes: u64, runs: &[&Run]) {
         let slow = self.slow_disk_ms.filter(|_| profile == Profile::SlowDisk);
-        let slow = slow.map(|ms| format!(", each sync {ms} ms longer")).unwrap_or_default();
+        let slow = slow.map_or_default(|ms| format!(", each sync {ms} ms longer"));
         line(text, format_args!("\n## {}, {value_bytes} B{slow}\n", profile.name()));
         row(
             text,

@@ -2,6 +2,7 @@
 //!
 //! Commands are not copied, appends are pipelined, and the snapshot settings match raft-tui's. All
 //! other settings are defaults.
+#![expect(clippy::unused_async_trait_impl, reason = "a store in memory never waits, but the traits are async")]
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::{Bound, RangeBounds};
