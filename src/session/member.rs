@@ -304,7 +304,7 @@ impl dyn NodeHandle {
         let supported = self.capabilities();
         if !supported.clients {
             capabilities.clients =
-                Supported::No("this cluster is read-only: even reading its keys needs --access operator");
+                Supported::No("this cluster is read-only: reading keys needs --access operator, and etcd or NATS");
         }
         if !supported.admin {
             capabilities.admin = NO;
