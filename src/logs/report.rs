@@ -109,9 +109,7 @@ impl Complaint {
         let is_last = self.last_at.is_some_and(|at| at.0 + REPEATING >= end);
         self.is_unexplained || (is_last && self.other_program.is_none())
     }
-}
 
-impl Complaint {
     /// A group `is_covered` if it only accompanied a start, a downtime or an election that is over.
     fn new(cluster: &Cluster, group: Group, is_covered: bool) -> Self {
         // A start is also when a server reports damaged data, so the time alone does not make a line harmless.

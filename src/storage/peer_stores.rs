@@ -240,3 +240,16 @@ fn decode_record(bytes: &[u8], path: &Path) -> Result<Record, StorageError> {
         |(node, StoreWithoutIncarnation { store, control })| (node, PeerStore { store, control, incarnation: None });
     Ok(Record { incarnations: Vec::new(), peers: stores.into_iter().map(known).collect() })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn intact_file_of_a_newer_format_is_not_called_damaged() {
+        let mut bytes = [MAGIC.as_slice(), &(FORMAT + 1).to_le_bytes()].concat();
+        bytes.extend(xxh3_128(&bytes).to_le_bytes());
+        let result = decode_record(&bytes, Path::new(FILE_NAME));
+        assert!(matches!(result, Err(StorageError::NewerFormat { found, .. }) if found == FORMAT + 1));
+    }
+}

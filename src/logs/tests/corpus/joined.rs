@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::forms::{self, File};
 use super::sets::{Excerpt, SETS, Set};
-use super::{MEMBERS, SECOND, Tally, document};
+use super::{Document, MEMBERS, SECOND, Tally, document};
 use crate::util::sweep::sample;
 
 const ORDERS: [[usize; 3]; 6] = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
@@ -20,8 +20,7 @@ struct Claim {
 /// A line without a time is dated by a neighbor, which may be another one at a seam.
 const DATING: i64 = SECOND / 100;
 
-fn claims(set: &Set, files: &[File]) -> BTreeSet<Claim> {
-    let document = document(files);
+fn claims(set: &Set, document: &Document) -> BTreeSet<Claim> {
     let mut claims = BTreeSet::new();
     for finding in document.findings.iter().filter(|finding| finding.is_ongoing()) {
         for name in &finding.members {
@@ -90,11 +89,12 @@ fn joined_logs_say_no_more_than_the_separate_files() {
             }
             text += &file.text;
         }
-        let separate = claims(excerpt.set, &files);
+        let of_files = document(&files);
+        let separate = claims(excerpt.set, &of_files);
         // Last words at a seam have no known writer. The peers' complaints, which they would replace, then remain.
-        let has_last_words = document(&files).findings.iter().any(|it| it.is_ongoing() && !it.last_words.is_empty());
+        let has_last_words = of_files.findings.iter().any(|it| it.is_ongoing() && !it.last_words.is_empty());
         let mut problems = Vec::new();
-        for claim in claims(excerpt.set, &[File { name: "-".to_owned(), text }]) {
+        for claim in claims(excerpt.set, &document(&[File { name: "-".to_owned(), text }])) {
             let is_known = |it: &Claim| {
                 it.text == claim.text
                     && (it.at - claim.at).abs() <= DATING

@@ -1,6 +1,7 @@
 //! Checks properties of the report on whole logs of real servers, against a record of what was done to them.
 //!
-//! The checks read only the JSON document and the printed text, and depend on no sentence but "No fault found".
+//! The checks read only the JSON document and the printed text, and depend on no words but "No fault found"
+//! and "after a shutdown".
 //! The default run tries a sample of the cuts, and `FULL_TESTS=1` all of them.
 
 mod first_screen;
