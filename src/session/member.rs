@@ -303,8 +303,9 @@ impl dyn NodeHandle {
         const NO: Supported = Supported::No(READ_ONLY);
         let supported = self.capabilities();
         if !supported.clients {
-            capabilities.clients =
-                Supported::No("this cluster is read-only: reading keys needs --access operator, and etcd or NATS");
+            capabilities.clients = Supported::No(
+                "this cluster is read-only: reading keys, where an engine has them, needs --access operator",
+            );
         }
         if !supported.admin {
             capabilities.admin = NO;
