@@ -67,8 +67,6 @@ pub enum FailureReason {
     Replaced,
     /// The node is starting or stopping.
     NotRunning,
-    /// A leader of release 0.7.0 opens no client session before all members have connected once.
-    SessionsUnavailable,
     /// The leader appended the command, but the request timed out before it was committed.
     Unconfirmed,
     /// An earlier membership change has not finished.
@@ -117,7 +115,7 @@ impl FailureReason {
 
     /// Whether the same request may succeed if the client sends it again, to any node.
     pub(crate) const fn is_transient(&self) -> bool {
-        matches!(self, Self::Replaced | Self::NotRunning | Self::SessionsUnavailable)
+        matches!(self, Self::Replaced | Self::NotRunning)
     }
 
     /// Returns the category of the reason, if it is known.
@@ -125,7 +123,7 @@ impl FailureReason {
         Some(match self {
             Self::Replaced => RefusalCode::Changed,
             Self::NotRunning => RefusalCode::NotRunning,
-            Self::SessionsUnavailable | Self::ChangeInProgress | Self::StateNotRestored => RefusalCode::NotReady,
+            Self::ChangeInProgress | Self::StateNotRestored => RefusalCode::NotReady,
             Self::Unconfirmed => RefusalCode::TimedOut,
             Self::SessionFull => RefusalCode::Busy,
             Self::ValueTooLarge | Self::ReplyTooLarge => RefusalCode::OutOfBounds,
@@ -148,7 +146,6 @@ impl FailureReason {
         match self {
             Self::Replaced => "another leader's entry was committed in its place",
             Self::NotRunning => "the node does not run",
-            Self::SessionsUnavailable => "not every member is known to run a version with client sessions",
             Self::Unconfirmed => "it is in the leader's log, but no majority confirmed it in time",
             Self::ChangeInProgress => "another change of the members is under way: wait until it is complete",
             Self::SessionFull => "this session has too many pending commands",
@@ -186,7 +183,6 @@ impl<'de> Deserialize<'de> for FailureReason {
         let known = [
             Self::Replaced,
             Self::NotRunning,
-            Self::SessionsUnavailable,
             Self::Unconfirmed,
             Self::ChangeInProgress,
             Self::SessionFull,
@@ -229,11 +225,6 @@ mod tests {
         let cases = [
             ("another leader's entry was committed in its place", FailureReason::Replaced, true),
             ("the node does not run", FailureReason::NotRunning, true),
-            (
-                "not every member is known to run a version with client sessions",
-                FailureReason::SessionsUnavailable,
-                true,
-            ),
             ("it is in the leader's log, but no majority confirmed it in time", FailureReason::Unconfirmed, false),
             (
                 "another change of the members is under way: wait until it is complete",

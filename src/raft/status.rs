@@ -69,8 +69,8 @@ pub struct PeerStatus {
     pub counted: bool,
 }
 
-/// The kinds of entries that a node uses. Only nodes of earlier releases report other values than
-/// [`Self::CURRENT`], until all their members have connected once.
+/// The kinds of entries that a node uses. Only recordings of earlier releases have other values
+/// than [`Self::CURRENT`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogVersion {
     /// The version of the newest kind.

@@ -1,4 +1,5 @@
-//! Tests the entry with which a leader of release 0.7.0 raises the log version.
+//! Tests the entry with which a leader of release 0.7.0 raised the log version. Stored logs
+//! still have it.
 
 use crate::raft::tests::cores::{Cores, n};
 use crate::raft::{ChangeMembers, Entry, EntryKind, Index, Input, LogPosition, MemberChange, Outcome, Term, Ticket};

@@ -23,7 +23,7 @@ use super::client::{
 use super::pings::{BACKLOG_FLAG, Pings};
 use super::protocol::{
     Admission, Challenge, ControlReply, ControlRequest, FRAME_BYTES_MAX, FromConsole, FromNode, HELLO_BYTES_MAX, Hello,
-    MAGIC, NodeState, Proof, Purpose, REPORT_SINCE, Rejection, SubscriptionLevel, VERSIONS, Welcome,
+    MAGIC, NodeState, Proof, Purpose, Rejection, SubscriptionLevel, VERSIONS, Welcome,
 };
 use super::tokens::{Claim, Holder, Tokens, proof, random_bytes};
 use super::traffic::Traffic;
@@ -96,8 +96,6 @@ pub(super) struct ConnectionTask {
     provenance: Provenance,
     /// Whether another cluster answers now.
     is_foreign: bool,
-    /// The protocol version of the latest connection.
-    version: u16,
     /// The level of detail to subscribe to.
     detail: watch::Receiver<SubscriptionLevel>,
     snapshot: watch::Sender<NodeSnapshot>,
@@ -183,7 +181,6 @@ impl ConnectionTask {
             cluster: None,
             provenance: Provenance::default(),
             is_foreign: false,
-            version: VERSIONS.0,
             spec,
             detail,
             snapshot,
@@ -381,11 +378,11 @@ impl ConnectionTask {
         let closed =
             || ConnectError::lost("it closed the connection immediately: check the port, and whether it requires TLS");
         writer.send(&hello).await?;
-        let (version, node_nonce, proof_wanted) = match self.round_trip(reader.next()).await??.ok_or_else(closed)? {
+        let (node_nonce, proof_wanted) = match self.round_trip(reader.next()).await??.ok_or_else(closed)? {
             Challenge::Prove { version, .. } if version < VERSIONS.0 || version > VERSIONS.1 => {
                 return Err(ConnectError::refused(Rejection::Version.to_string()));
             }
-            Challenge::Prove { version, nonce, proof_wanted } => (version, nonce, proof_wanted),
+            Challenge::Prove { nonce, proof_wanted, .. } => (nonce, proof_wanted),
             Challenge::Refused(refusal) => return Err(self.refused(refusal)),
         };
         let claim = Claim { console_nonce: nonce, node_nonce, session: *session, access: self.access };
@@ -400,12 +397,11 @@ impl ConnectionTask {
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.set_max_bytes(FRAME_BYTES_MAX);
         let mut welcome = match self.round_trip(reader.next()).await??.ok_or_else(closed)? {
-            Admission::Welcome(welcome) => *welcome,
-            Admission::WelcomeWith(welcome, provenance) => Welcome { provenance, ..*welcome },
+            Admission::Unused => return Err(ConnectError::refused(Rejection::Version.to_string())),
+            Admission::Welcome(welcome, provenance) => Welcome { provenance, ..*welcome },
             Admission::Refused(refusal) => return Err(self.refused(refusal)),
         };
         validate::welcome(&mut welcome)?;
-        self.version = version;
         Ok(Established { reader, writer, welcome: Arc::new(welcome) })
     }
 
@@ -582,18 +578,11 @@ impl ConnectionTask {
         number: u64,
         incarnation: Incarnation,
     ) -> Result<(), ConnectError> {
-        let is_too_new = |pending: &PendingRequest| pending.outgoing.request == ControlRequest::Report;
-        let obstacle = if self.is_foreign {
-            Some("another cluster answers at its address")
-        } else if self.version < REPORT_SINCE && self.pending.get(&number).is_some_and(is_too_new) {
-            Some("its release does not know this request")
-        } else {
-            None
-        };
-        if let Some(message) = obstacle
+        if self.is_foreign
             && let Some(pending) = self.pending.remove(&number)
         {
-            let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: false, message: message.into() }));
+            let message = "another cluster answers at its address".into();
+            let _ = pending.outgoing.reply_tx.send(Err(RequestError { was_sent: false, message }));
         }
         let Some(pending) = self.pending.get_mut(&number) else { return Ok(()) };
         let Outgoing { request, if_unchanged, delivery, reply_tx } = &pending.outgoing;

@@ -6,11 +6,11 @@
 //!
 //! # Versions
 //!
-//! The two sides use the highest version that both support. Version 9 is that of release 0.7.0.
-//! Version 10 adds the refusal of another local user, the request `Report` for a state newer than
-//! itself, and a `Provenance`. That comes with the `Welcome`, and before a state if it has changed.
-//! It has the store ids that the node knows, and its cluster's predecessor. Two nodes are of
-//! different clusters if their store ids differ and none is shared.
+//! The two sides use the highest version that both support.
+//!
+//! A `Provenance` comes with the `Welcome`, and before a state if it has changed. It has the store
+//! ids that the node knows, and its cluster's predecessor. Two nodes are of different clusters if
+//! their store ids differ and none is shared.
 //!
 //! The reason for a failed request travels as text. Some sentences are part of the protocol,
 //! because clients decide from them whether to retry; `model/client_outcome.rs` lists and decodes
@@ -47,8 +47,7 @@
 //! the leader releases the replies that it has sent.
 //!
 //! `SessionExpired` means that this attempt was not applied, but an earlier one may have been. A
-//! client therefore must not retry automatically in a new session. If `Open` returns `Unsupported`,
-//! because a member lacks session support, clients send a plain `Submit` once.
+//! client therefore must not retry automatically in a new session.
 //!
 //! # Other requests
 //!

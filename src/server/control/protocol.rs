@@ -46,16 +46,7 @@ use crate::transport::alarm::{AlarmKind, Problem};
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
 /// The oldest and newest supported protocol versions. The oldest is that of the last release.
-pub const VERSIONS: (u16, u16) = (9, 10);
-
-/// The protocol version that added [`Rejection::OtherUser`].
-pub(crate) const OTHER_USER_SINCE: u16 = 10;
-
-/// The protocol version that added [`Admission::WelcomeWith`] and [`FromNode::Provenance`].
-pub(crate) const PROVENANCE_SINCE: u16 = 10;
-
-/// The protocol version that added [`ControlRequest::Report`].
-pub(crate) const REPORT_SINCE: u16 = 10;
+pub const VERSIONS: (u16, u16) = (10, 10);
 
 /// The maximum size of a handshake frame in either direction.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -183,9 +174,10 @@ pub struct Welcome {
 /// The node's reply to [`Proof`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Admission {
-    Welcome(Box<Welcome>),
+    /// Never sent. It keeps the positions of the other variants.
+    Unused,
     Refused(Rejection),
-    WelcomeWith(Box<Welcome>, Provenance),
+    Welcome(Box<Welcome>, Provenance),
 }
 
 /// A message from a console after the handshake.

@@ -70,7 +70,7 @@ async fn console_without_common_protocol_version_is_rejected() {
     assert_eq!(newer, Some(LoginError::Rejected(Rejection::Version)));
     let older = fixture.connect(Greeting { versions: (0, VERSIONS.0 - 1), ..viewer() }).await.err();
     assert_eq!(older, Some(LoginError::Rejected(Rejection::Version)));
-    assert!(fixture.connect(Greeting { versions: (0, 9), ..viewer() }).await.is_ok());
+    assert!(fixture.connect(Greeting { versions: (0, VERSIONS.0), ..viewer() }).await.is_ok());
 }
 
 #[tokio::test(start_paused = true)]

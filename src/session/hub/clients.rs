@@ -385,13 +385,6 @@ impl Clients {
                 Answer::Client { outcome: ClientOutcome::Applied { position, .. }, .. } => {
                     sessions.opened(position.index, self.now());
                 }
-                // Only a leader of release 0.7.0 refuses, if one of its founders has never connected.
-                Answer::Refused { code: RefusalCode::Unsupported, message } => {
-                    let message = format!("the leader runs release 0.7.0, and says: {message}; upgrade the leader");
-                    let reason = FailureReason::Coded(RefusalCode::NotReady, message.into());
-                    let elapsed = self.now().since(timer.at);
-                    return Err(Answer::Client { outcome: ClientOutcome::NotApplied { reason }, node: None, elapsed });
-                }
                 Answer::Client {
                     outcome: ClientOutcome::NotApplied { reason: FailureReason::Unconfirmed },
                     node,
@@ -755,7 +748,6 @@ impl RequestState {
             is_repeatable: matches!(request, ControlRequest::InSession(_)),
             is_opening: matches!(request, ControlRequest::InSession(SessionRequest::Open)),
             final_refusal: match request {
-                ControlRequest::InSession(SessionRequest::Open) => Some(RefusalCode::Unsupported),
                 ControlRequest::Translate(_) => Some(RefusalCode::Invalid),
                 _ => None,
             },

@@ -1,7 +1,6 @@
 //! Tests when and where a client retries, against nodes that answer from a script.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ use crate::model::{Answer, ClientsView, ClusterView, ReadLevel};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, LogPosition, NodeId, Term};
 use crate::session::clock::SessionClock;
-use crate::session::member::{MemberSnapshot, NodeHandle, ReplyFuture, ReplyResult, reply_with, unsupported};
+use crate::session::member::{MemberSnapshot, NodeHandle, ReplyFuture, ReplyResult, reply_with};
 use crate::support::views;
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::BoxFuture;
@@ -46,8 +45,6 @@ struct Script {
     began: Instant,
     leader: Mutex<Option<u64>>,
     sessions: Mutex<u64>,
-    /// Whether the leader answers as one of release 0.7.0 whose founders have not all connected.
-    refuses_sessions: AtomicBool,
     replies: Mutex<VecDeque<Reply>>,
     attempts: Mutex<Vec<Attempt>>,
 }
@@ -88,9 +85,6 @@ impl NodeHandle for Node {
     fn send(&self, request: ControlRequest, _: Option<Precondition>) -> Box<dyn ReplyFuture> {
         let script = &self.script;
         let stamp = match request {
-            ControlRequest::InSession(SessionRequest::Open) if script.refuses_sessions.load(Ordering::Relaxed) => {
-                return unsupported("n3 is not connected");
-            }
             ControlRequest::InSession(SessionRequest::Open) => {
                 *lock(&script.sessions) += 1;
                 return reply_with(std::future::ready(Ok(ControlReply::Client(applied(*lock(&script.sessions))))));
@@ -123,7 +117,6 @@ impl World {
             clock: Arc::clone(&clock),
             leader: Mutex::new(Some(1)),
             sessions: Mutex::default(),
-            refuses_sessions: AtomicBool::new(false),
             replies: Mutex::new(replies.into_iter().collect()),
             attempts: Mutex::default(),
         });
@@ -190,13 +183,12 @@ const fn stamp(session: u64, number: u64, unanswered: u64) -> Stamp {
 
 #[tokio::test(start_paused = true)]
 async fn every_passing_failure_costs_one_short_delay() {
-    let failures: [fn() -> Reply; 9] = [
+    let failures: [fn() -> Reply; 8] = [
         || now(BUSY),
         || now(ClientOutcome::NotLeader { leader: None }),
         || now(ClientOutcome::NotLeader { leader: Some(NodeId(1)) }),
         || now(ClientOutcome::NotApplied { reason: FailureReason::Replaced }),
         || now(ClientOutcome::NotApplied { reason: FailureReason::NotRunning }),
-        || now(ClientOutcome::NotApplied { reason: FailureReason::SessionsUnavailable }),
         || now(ClientOutcome::Unknown { reason: FailureReason::Unconfirmed }),
         || lost(true),
         || lost(false),
@@ -314,16 +306,4 @@ async fn command_for_one_node_is_sent_once_but_a_read_is_retried() {
     let answer = world.clients.read(Bytes::new(), via, ReadLevel::Linearizable, Some(TIMEOUT)).await;
     assert_eq!(outcome_of(answer), value);
     assert_eq!(world.attempts(|attempt| (attempt.at_ms, attempt.node)), [(0, 3), (20, 3), (40, 3)]);
-}
-
-#[tokio::test(start_paused = true)]
-async fn command_is_not_sent_to_a_leader_that_opens_no_session() {
-    let world = World::new(true, [now(applied(9))]);
-    world.script.refuses_sessions.store(true, Ordering::Relaxed);
-    let ClientOutcome::NotApplied { reason } = world.submit().await else { panic!("it should be refused") };
-    assert!(reason.to_string().ends_with("n3 is not connected; upgrade the leader"), "{reason}");
-
-    world.script.refuses_sessions.store(false, Ordering::Relaxed);
-    assert_eq!(world.submit().await, applied(9));
-    assert_eq!(world.stamps(), [stamp(1, 1, 1)]);
 }

@@ -425,7 +425,8 @@ impl Console {
         writer.send(&purpose).await?;
         writer.set_max_bytes(FRAME_BYTES_MAX);
         match reader.next::<Admission>().await?.ok_or(LoginError::Closed)? {
-            Admission::Welcome(welcome) | Admission::WelcomeWith(welcome, _) => {
+            Admission::Unused => panic!("no node sends this"),
+            Admission::Welcome(welcome, _) => {
                 Ok(Self { reader, writer, welcome: *welcome, proof: hmac, received: Vec::new(), state: None, id: 0 })
             }
             Admission::Refused(rejection) => Err(LoginError::Rejected(rejection)),

@@ -128,7 +128,8 @@ impl ConsoleConnection {
     pub async fn send_welcome(&mut self, welcome: &Welcome) {
         self.reader.set_max_bytes(FRAME_BYTES_MAX);
         self.writer.set_max_bytes(FRAME_BYTES_MAX);
-        self.writer.send(&Admission::Welcome(Box::new(welcome.clone()))).await.expect("the message should be sent");
+        let admission = Admission::Welcome(Box::new(welcome.clone()), welcome.provenance.clone());
+        self.writer.send(&admission).await.expect("the message should be sent");
     }
 
     pub async fn send(&mut self, message: FromNode) {

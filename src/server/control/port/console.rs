@@ -130,8 +130,8 @@ struct Subscription {
     next_events_at: Instant,
     number: u64,
     last: Option<Arc<NodeState>>,
-    /// The last one that was sent, or `None` if the console cannot read any.
-    provenance: Option<Provenance>,
+    /// The last one that was sent.
+    provenance: Provenance,
 }
 
 /// The next thing to write to the console.
@@ -331,12 +331,10 @@ impl Subscription {
             // the client would never learn of it.
             server.update_routing(&state);
         }
-        if let Some(sent) = &mut self.provenance {
-            let provenance = server.spec.node.provenance();
-            if *sent != provenance {
-                writer.feed(&FromNode::Provenance(provenance.clone())).await?;
-                *sent = provenance;
-            }
+        let provenance = server.spec.node.provenance();
+        if self.provenance != provenance {
+            writer.feed(&FromNode::Provenance(provenance.clone())).await?;
+            self.provenance = provenance;
         }
         let mut parts = changes(self.last.as_deref(), &state)?;
         // Schedule from now, so that a slow console gets one update instead of a backlog.

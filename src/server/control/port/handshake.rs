@@ -15,8 +15,7 @@ use crate::model::operation::Access;
 use crate::model::provenance::Provenance;
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::protocol::{
-    Admission, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, OTHER_USER_SINCE, PROVENANCE_SINCE, Proof,
-    Purpose, Rejection, VERSIONS, Welcome,
+    Admission, Challenge, FRAME_BYTES_MAX, HELLO_BYTES_MAX, Hello, MAGIC, Proof, Purpose, Rejection, VERSIONS, Welcome,
 };
 use crate::server::control::tokens::{Claim, Holder, is_valid_name, random_bytes};
 use crate::transport::frame::{FrameReader, FrameWriter, frames};
@@ -32,8 +31,8 @@ pub(super) struct Peer {
     /// The token that the console authenticated with, if any.
     pub(super) holder: Option<Holder>,
     pub(super) is_client: bool,
-    /// What the handshake has said about the cluster, or `None` if the console cannot read that.
-    pub(super) provenance: Option<Provenance>,
+    /// What the handshake has said about the cluster.
+    pub(super) provenance: Provenance,
     pub(super) _guard: SessionGuard,
 }
 
@@ -75,14 +74,10 @@ pub(super) async fn accept(
     writer.send(&Challenge::Prove { version, nonce: claim.node_nonce, proof_wanted }).await.ok()?;
     let proof = timeout(HANDSHAKE_TIMEOUT, reader.next::<Proof>()).await.ok()?.ok()??;
     let purpose = reader.next::<Purpose>().await.ok()??;
-    let is_allowed = check_user(state, version, listener, from).await;
+    let is_allowed = check_user(state, listener, from).await;
     match is_allowed.and_then(|()| authenticate(state, &hello, &claim, &proof, purpose, from)) {
-        Ok((mut peer, welcome)) => {
-            peer.provenance = (version >= PROVENANCE_SINCE).then(|| welcome.provenance.clone());
-            let admission = match peer.provenance.clone() {
-                Some(provenance) => Admission::WelcomeWith(Box::new(welcome), provenance),
-                None => Admission::Welcome(Box::new(welcome)),
-            };
+        Ok((peer, welcome)) => {
+            let admission = Admission::Welcome(Box::new(welcome), peer.provenance.clone());
             writer.set_max_bytes(FRAME_BYTES_MAX);
             writer.send(&admission).await.ok()?;
             reader.set_max_bytes(FRAME_BYTES_MAX);
@@ -104,16 +99,10 @@ pub(super) async fn accept(
 }
 
 /// Refuses another user of this machine, if the port has no other protection.
-async fn check_user(
-    state: &ServerState,
-    version: u16,
-    listener: SocketAddr,
-    from: SocketAddr,
-) -> Result<(), Rejection> {
+async fn check_user(state: &ServerState, listener: SocketAddr, from: SocketAddr) -> Result<(), Rejection> {
     let Some(users) = &state.spec.local_users else { return Ok(()) };
     match users.identify(listener, from).await {
         Caller::Trusted | Caller::Unknown => Ok(()),
-        Caller::Other if version < OTHER_USER_SINCE => Err(Rejection::NotAllowed),
         Caller::Other => Err(Rejection::OtherUser { own_user: users.own_user }),
     }
 }
@@ -155,7 +144,7 @@ fn authenticate(
         access: hello.access,
         holder,
         is_client,
-        provenance: None,
+        provenance: welcome.provenance.clone(),
         _guard: guard,
     };
     Ok((peer, welcome))

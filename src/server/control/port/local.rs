@@ -47,7 +47,7 @@ impl LocalConsole {
             access: Access::Chaos,
             holder: None,
             is_client: false,
-            provenance: None,
+            provenance: server.spec.node.provenance(),
             _guard: guard,
         };
         Ok(Self { server, peer, requests: AtomicU64::new(0), events: Mutex::default() })

@@ -1,13 +1,12 @@
 //! A cluster of the last release is upgraded node by node while clients write, and taken back. `tests/upgrade.sh`
 //! builds that release and runs this test.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 use serde_json::Value;
 
-use crate::support::command::{clean_command, finish};
 use crate::support::nodes::{Nodes, PROGRAM};
 use crate::support::wait::{TIMEOUT, until};
 
@@ -95,72 +94,4 @@ fn rolling_upgrade_under_load_applies_every_write_once() {
         upgraded.expect("the upgrade should succeed");
     });
     println!("{} writes were acknowledged, and each was applied exactly once", acknowledged.load(Ordering::SeqCst));
-}
-
-/// Increments a counter with the last release's own client, until `stop` is set. Without a session, that
-/// client cannot learn every outcome. Returns the number of increments that it could not confirm.
-fn increment_with_earlier_client(endpoints: &str, tokens: &Path, stop: &AtomicBool, acknowledged: &AtomicU64) -> u64 {
-    let mut unconfirmed = 0;
-    while !stop.load(Ordering::SeqCst) {
-        let mut command = clean_command(earlier_program());
-        command.args(["submit", "INCR", "counter", "--endpoints", endpoints, "--token-file"]).arg(tokens);
-        if finish(&mut command).code == 0 {
-            acknowledged.fetch_add(1, Ordering::SeqCst);
-        } else {
-            unconfirmed += 1;
-        }
-    }
-    unconfirmed
-}
-
-/// Release 0.7.0 leaves such a cluster at log version 1, without sessions or membership changes.
-#[test]
-#[ignore = "needs the binary of an earlier release: run tests/upgrade.sh"]
-fn cluster_whose_third_founder_never_started_is_upgraded_under_load() {
-    let mut nodes = Nodes::prepare(3, &["--snapshot-entries", "20"]);
-    nodes.use_program(&earlier_program());
-    nodes.restart(1);
-    nodes.restart(2);
-    nodes.use_program(Path::new(PROGRAM));
-    let log_version = |nodes: &Nodes| {
-        let status = finish(nodes.command("status").args(["-o", "json"])).stdout;
-        serde_json::from_str::<Value>(&status).ok()?["cluster"]["log_version"].as_u64()
-    };
-    assert_eq!(until("a leader", || log_version(&nodes)), 1);
-    let refused = finish(nodes.command("submit").args(["INCR", "counter", "--timeout", "1m"]));
-    assert!(refused.code == 5 && refused.text.contains("upgrade the leader"), "{refused:?}");
-
-    let (endpoints, tokens) = (nodes.endpoints(), nodes.path("tokens"));
-    let stop = AtomicBool::new(false);
-    let acknowledged = AtomicU64::new(0);
-    let write_more = || {
-        let goal = acknowledged.load(Ordering::SeqCst) + 30;
-        until("the client writes", || (acknowledged.load(Ordering::SeqCst) >= goal).then_some(()));
-    };
-    let unconfirmed = std::thread::scope(|scope| {
-        let client = scope.spawn(|| increment_with_earlier_client(&endpoints, &tokens, &stop, &acknowledged));
-        let upgrade = scope.spawn(|| {
-            for id in [1, 2] {
-                write_more();
-                assert!(nodes.terminate(id).success(), "{}", nodes.stderr_tail(id));
-                nodes.restart(id);
-            }
-            write_more();
-        });
-        let upgraded = upgrade.join();
-        stop.store(true, Ordering::SeqCst);
-        upgraded.expect("the upgrade should succeed");
-        client.join().expect("the client should not panic")
-    });
-
-    // The cluster has everything that it lacked, although the founder is still missing.
-    assert_eq!(until("a leader", || log_version(&nodes)), 5);
-    let added = nodes.join();
-    let mut console = nodes.console();
-    console.request_ok(&format!("member add n{added} {}", nodes.peer_address(added)));
-    console.request_ok("submit INCR counter");
-    let acknowledged = acknowledged.into_inner() + 1;
-    let counter: u64 = console.value("read counter").parse().expect("the counter should be a number");
-    println!("{acknowledged} writes were acknowledged, {unconfirmed} were not, and {counter} were applied");
-    assert!((acknowledged..=acknowledged + unconfirmed).contains(&counter));
 }
