@@ -21,6 +21,8 @@ cargo build --profile dist --locked --target "$target"
 program=${CARGO_TARGET_DIR:-target}/$target/dist/raft-tui
 out=${CARGO_TARGET_DIR:-target}/packages
 version=$("$program" --version | cut -d' ' -f2)
+# Debian sorts a pre-release before its release only if a tilde separates the two parts.
+debian_version=${version/-/"~"}
 name=raft-tui-$version-$target
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
@@ -53,7 +55,7 @@ else
   install -m 755 packaging/{postinst,prerm} "$deb/DEBIAN/"
   cat >"$deb/DEBIAN/control" <<END
 Package: raft-tui
-Version: $version
+Version: $debian_version
 Architecture: $architecture
 Maintainer: ${MAINTAINER:-raft-tui project}
 Installed-Size: $(du -sk "$deb" | cut -f1)

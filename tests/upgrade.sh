@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-commit=83a91678 # 0.7.0
+commit=54f00ac6 # 0.8.0
 checkout=$PWD/target/releases/$commit
 if [ ! -x "$checkout/raft-tui" ]; then
   git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {
