@@ -1,4 +1,4 @@
-# A one-off pod with the volume of a stopped node, in which `kubectl exec` runs `snapshot restore` or `recover`.
+# A one-off pod with the volume of a stopped node, in which `kubectl exec` runs `snapshot restore`, `recover` or `unblock`.
 # docs/operating/backup.md has the steps, which fill in the image and the claim.
 apiVersion: v1
 kind: Pod

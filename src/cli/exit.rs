@@ -19,6 +19,7 @@ use crate::server::host::HostError;
 use crate::session::ClusterError;
 use crate::session::handle::is_reached;
 use crate::session::outcome::OperationOutcome;
+use crate::storage::blockers::UnblockError;
 use crate::transport::tls::TlsError;
 use crate::tui::TuiError;
 use crate::tui::theme::ThemeError;
@@ -184,6 +185,13 @@ impl Exit {
             Some(PlanError::Unreachable(_)) => return Some(Self::Unreachable),
             Some(PlanError::Refused(_)) => return Some(Self::Failed),
             Some(PlanError::Other(_)) | None => {}
+        }
+        match cause.downcast_ref::<UnblockError>() {
+            Some(UnblockError::NoNode(_)) => return Some(Self::DataDirUnavailable),
+            Some(UnblockError::RemovedByCluster(_) | UnblockError::IntactPeers(_) | UnblockError::AwaitedStore(_)) => {
+                return Some(Self::Refused);
+            }
+            Some(UnblockError::Storage(_)) | None => {}
         }
         if cause.is::<TlsError>() {
             return Some(Self::Configuration);

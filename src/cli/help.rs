@@ -15,7 +15,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("Inspect a cluster", &["attach", "status", "why", "check", "watch", "member", "groups", "context"]),
     ("Change and test", &["ctl", "drill", "forecast", "load", "upgrade-check"]),
     ("Read and write", &["submit", "read", "client"]),
-    ("Run nodes", &["node", "certs", "token", "snapshot", "recover", "journal"]),
+    ("Run nodes", &["node", "certs", "token", "snapshot", "recover", "unblock", "journal"]),
     ("Teach and replay", &["scene", "logs", "replay", "export", "sim", "trace", "core"]),
     ("Customize", &["config", "theme", "completions", "man"]),
 ];

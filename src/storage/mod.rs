@@ -15,6 +15,7 @@
 
 #[doc(hidden)]
 pub mod backup;
+pub(crate) mod blockers;
 mod checksum;
 mod commit_bound;
 pub mod contract;

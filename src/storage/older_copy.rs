@@ -10,6 +10,7 @@ use std::{fs, io};
 use serde::{Deserialize, Serialize};
 
 use super::StorageError;
+use super::blockers::Blocker;
 use super::files::IoContext as _;
 use super::node_dir::remove_if_exists;
 use super::peer_stores::PeerStores;
@@ -45,7 +46,7 @@ pub(crate) enum Age {
 /// Classifies a store that was just opened, and notes what the next opening needs to know.
 pub(crate) fn classify(found: &Recovered, data_dir: &Path) -> Result<Age, StorageError> {
     let path = data_dir.join(FILE);
-    let seen: Option<Seen> = fs::read(&path).ok().and_then(|bytes| codec::decode(&bytes).ok());
+    let seen = recall(&path);
     let Recovered { epoch, hard_state, .. } = *found;
     let last = side_records::last_position(found);
     let lacks_entries = side_records::data_loss(found, data_dir)?.is_some();
@@ -61,8 +62,8 @@ pub(crate) fn classify(found: &Recovered, data_dir: &Path) -> Result<Age, Storag
             "it is an older copy of the store that this node last ran on; put that one back, or replace the node".into()
         } else {
             format!(
-                "it equals the older copy that was refused before; only if it is the newest, delete {}",
-                path.display()
+                "it equals the older copy that was refused before; only if it is the newest, run `{}`",
+                Blocker::OlderStore.command(data_dir)
             )
         }));
     }
@@ -107,7 +108,38 @@ pub(crate) fn open_checked(
     Ok(store)
 }
 
+/// Whether a copy has run in quarantine, and the right store has not returned since.
+pub(super) fn awaits_right_store(data_dir: &Path) -> bool {
+    matches!(recall(&data_dir.join(FILE)), Some(Seen::Quarantined(_)))
+}
+
+fn recall(path: &Path) -> Option<Seen> {
+    codec::decode(&fs::read(path).ok()?).ok()
+}
+
 fn remember(path: &Path, seen: Seen) -> Result<(), StorageError> {
     let bytes = codec::encode(&seen).map_err(io::Error::other);
     bytes.and_then(|bytes| durable::replace(path, durable::PRIVATE, &bytes)).context("writing", path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::blockers::{UnblockError, Unblocked, unblock};
+
+    #[test]
+    fn unblock_forgets_a_refusal_but_not_the_store_that_is_awaited() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join(FILE);
+        fs::write(dir.path().join(side_records::IDENTITY_FILE), "").unwrap();
+
+        remember(&path, Seen::Quarantined(Epoch(3))).unwrap();
+        assert!(matches!(unblock(dir.path(), Blocker::OlderStore), Err(UnblockError::AwaitedStore(_))));
+        assert!(path.exists());
+
+        let refusal = Seen::Refused { epoch: Epoch(2), hard_state: HardState::default(), last: LogPosition::ZERO };
+        remember(&path, refusal).unwrap();
+        assert_eq!(unblock(dir.path(), Blocker::OlderStore).unwrap(), Unblocked::Deleted);
+        assert!(!path.exists());
+    }
 }

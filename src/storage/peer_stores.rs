@@ -26,11 +26,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::StorageError;
+use super::blockers::Blocker;
 use super::files::{Files, IoContext, OsFiles, read_full, write_atomic};
 use super::node_dir::remove_if_exists;
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::util::sync::lock;
-use crate::util::text::absolute_shell_path;
 use crate::util::{codec, durable, random};
 
 /// The name of the file within a node's directory.
@@ -206,8 +206,8 @@ fn decode_record(bytes: &[u8], path: &Path) -> Result<Record, StorageError> {
         path: path.to_owned(),
         why: format!(
             "{why}. Make sure that no peer has lost its disk or is running twice, because without this file the \
-             node trusts whichever store each peer presents. Then run `rm {}`, and start the node again",
-            absolute_shell_path(path)
+             node trusts whichever store each peer presents. Then run `{}`, and start the node again",
+            Blocker::Peers.command(durable::parent(path))
         ),
     };
     let Some((magic, rest)) = bytes.split_first_chunk::<8>() else { return Err(corrupt("it is too short")) };

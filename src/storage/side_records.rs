@@ -13,6 +13,8 @@ use super::{Loaded, Snapshots, Storage, StorageError, older_copy};
 use crate::raft::{Base, Entry, LogPosition, Persist, Recovered};
 use crate::util::durable;
 
+/// The file that identifies a user-provided store. The suffix is the format version.
+pub(crate) const IDENTITY_FILE: &str = "external-store-1";
 pub(crate) const QUARANTINE_FILE: &str = "quarantine";
 const COMMIT_FILE: &str = "commit";
 

@@ -13,7 +13,9 @@ impl Headless {
     /// look like a mistake in the command. This reports the address in that case.
     pub(super) fn explain(&self, error: anyhow::Error) -> anyhow::Error {
         match self {
-            Self::Recover(_) | Self::Context(_) | Self::Completions(_) | Self::Man(_) => return error,
+            Self::Recover(_) | Self::Unblock(_) | Self::Context(_) | Self::Completions(_) | Self::Man(_) => {
+                return error;
+            }
             Self::Snapshot(arguments) if !arguments.is_save() => return error,
             _ => {}
         }

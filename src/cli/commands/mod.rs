@@ -41,6 +41,7 @@ pub mod submit;
 pub mod theme;
 pub mod token;
 pub mod trace_check;
+pub mod unblock;
 mod waiting;
 pub mod watch;
 pub mod why;
@@ -111,6 +112,9 @@ pub enum Headless {
     /// Rebuild a cluster from one node after permanent quorum loss
     #[command(after_help = recover::EXAMPLE)]
     Recover(recover::RecoverArguments),
+    /// Delete a file that keeps a node out of service
+    #[command(after_help = unblock::EXAMPLE)]
+    Unblock(unblock::UnblockArguments),
     /// Manage saved cluster addresses and credentials
     #[command(after_help = context::EXAMPLE)]
     Context(context::ContextArguments),
@@ -359,6 +363,7 @@ impl Headless {
             Self::Completions(arguments) => manual::completions(*arguments, out),
             Self::Man(arguments) => manual::man(arguments, out),
             Self::Recover(arguments) => recover::run(arguments, &mut io::stdin().lock(), out, err),
+            Self::Unblock(arguments) => unblock::run(arguments, out),
             Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),
             // `client` may have endless input, so it must notice when standard output is closed.
             // `out` ignores write errors, so bypass it.
@@ -394,7 +399,7 @@ impl Headless {
             Self::Client(arguments) => (arguments.endpoints.clone(), Access::Operator),
             Self::UpgradeCheck(arguments) => (arguments.endpoints.clone(), Access::Operator),
             Self::Snapshot(arguments) => (arguments.endpoints(), Access::Operator),
-            Self::Recover(_) | Self::Context(_) | Self::Completions(_) | Self::Man(_) => {
+            Self::Recover(_) | Self::Unblock(_) | Self::Context(_) | Self::Completions(_) | Self::Man(_) => {
                 (Endpoints::default(), Access::Viewer)
             }
         }
@@ -507,6 +512,7 @@ impl Headless {
                 Self::Client(_)
                 | Self::UpgradeCheck(_)
                 | Self::Recover(_)
+                | Self::Unblock(_)
                 | Self::Context(_)
                 | Self::Completions(_)
                 | Self::Man(_) => Ok(Exit::Success),

@@ -268,8 +268,8 @@ impl Evidence<'_> {
     fn refused_majority_step(&self) -> NextStep {
         let step = NextStep::new(
             "keep every data directory, and find out which side has your data. If the node that refuses them is left over \
-             from an earlier cluster of this name, stop it permanently; then stop each refused node, delete its file \
-             `refused-by`, and start it",
+             from an earlier cluster of this name, stop it permanently; then run `raft-tui unblock refused-by \
+             --data-dir DIR` on the host of each refused node",
         );
         let recovery = self.recovery().unwrap_or_else(|| NextStep::new("recover from the node that refuses them"));
         step.only_if("the refused nodes have lost their data", Some(recovery))

@@ -15,8 +15,8 @@ use crate::storage::side_records::WithSideRecords;
 use crate::storage::{Identity, Storage as _, StorageError, older_copy, peer_stores};
 use crate::util::{codec, durable};
 
-/// The name of the file that identifies an external store. The suffix is the format version.
-pub(super) const FILE: &str = "external-store-1";
+/// The name of the file that identifies an external store.
+pub(super) const FILE: &str = crate::storage::side_records::IDENTITY_FILE;
 
 /// The cluster ID, node ID, founding members (empty if the node joined) and store ID.
 type Record = (u128, NodeId, Vec<NodeId>, u128);

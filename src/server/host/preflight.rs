@@ -13,6 +13,7 @@ use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, NodeId, Options, Ticks};
 use crate::server::NodeConfig;
 use crate::server::control::tokens::Tokens;
+use crate::storage::blockers::{Blocker, REMOVED_BY_CLUSTER};
 use crate::storage::fence::{self, FenceRecord};
 use crate::storage::files::OsFiles;
 use crate::storage::{Identity, StorageError, holds_a_store, is_empty_data_dir};
@@ -25,11 +26,11 @@ use crate::util::text::sanitize_str;
 const MEMBERS_MAX: usize = 25;
 
 /// The name of the file that marks a node as removed from its cluster. It contains the reason.
-pub(super) const REMOVED: &str = "removed";
+pub(super) const REMOVED: &str = Blocker::Removed.file_name();
 
 /// The name of the file that marks a node as halted by a safety violation. The file describes the
 /// violation. It stays until an operator deletes it.
-const HALTED: &str = "halted";
+const HALTED: &str = Blocker::Halted.file_name();
 
 /// Reads the file that holds a node's identity, term and vote from its data directory.
 pub(super) fn fence_record(data_dir: &Path) -> Option<FenceRecord> {
@@ -122,9 +123,12 @@ pub(super) fn check_exposure(config: &NodeConfig) -> Result<bool, HostError> {
 
 /// Records in the data directory that the node was removed from its cluster, and why.
 pub(super) fn record_removal(data_dir: &Path, message: &str) {
-    if let Err(error) = durable::replace(&data_dir.join(REMOVED), durable::PRIVATE, message.as_bytes()) {
-        // Without this marker file, a restarted node learns of its removal only from its peers.
-        tracing::warn!(%error, "cannot record the node's removal in its data directory");
+    // In this order, so that `unblock` never finds the mark without the file that protects it.
+    for (name, text) in [(REMOVED_BY_CLUSTER, ""), (REMOVED, message)] {
+        if let Err(error) = durable::replace(&data_dir.join(name), durable::PRIVATE, text.as_bytes()) {
+            // Without the mark, a restarted node learns of its removal only from its peers.
+            tracing::warn!(%error, "cannot record the node's removal in its data directory");
+        }
     }
 }
 
@@ -144,9 +148,9 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
     let evidence = fs::read_to_string(&path).unwrap_or_else(|error| format!("the evidence cannot be read: {error}"));
     let message = format!(
         "this node halted on a safety violation ({}). It may hold the only copy of acknowledged writes: read \"When a node halts\" \
-         in docs/operating/backup.md before you delete {}",
+         in docs/operating/backup.md before you run `{}`",
         sanitize_str(evidence.trim()),
-        path.display()
+        Blocker::Halted.command(data_dir)
     );
     Err(HostError::Halted { message, reason: HaltReason::Violation })
 }

@@ -131,7 +131,7 @@ fn corrupt_peers_file_error_suggests_a_fix() {
         files.flip_bit(&path, offset);
         match open(&files).unwrap_err() {
             StorageError::Corrupt { why, .. } => {
-                assert!(why.contains("Then run `rm "), "{why}");
+                assert!(why.contains("Then run `raft-tui unblock peers --data-dir "), "{why}");
             }
             error => panic!("{error}"),
         }

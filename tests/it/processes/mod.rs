@@ -70,6 +70,7 @@ mod terminal;
 mod three_processes;
 mod timed_crash;
 mod token_file;
+mod unblock;
 mod unix;
 mod verdicts;
 mod walkthroughs;

@@ -1,6 +1,5 @@
 //! A leftover node, a dead successor and a failed write are no dead ends.
 
-use std::fs;
 use std::time::{Duration, Instant};
 
 use raft_tui::storage::faults::Survival;
@@ -41,8 +40,11 @@ async fn the_step_for_a_leftover_node_keeps_the_new_clusters_data() -> TestResul
         } else {
             retry_async(async || {
                 let why = run(&["why", "--endpoints", &at[3..].join(",")]);
-                let is_safe =
-                    why.contains_all(&["known to n3 (accepted by n", "keep every data directory", "refused-by"]);
+                let is_safe = why.contains_all(&[
+                    "known to n3 (accepted by n",
+                    "keep every data directory",
+                    "unblock refused-by",
+                ]);
                 if is_safe { Ok(()) } else { Err(why.text) }
             })
             .await;
@@ -52,10 +54,7 @@ async fn the_step_for_a_leftover_node_keeps_the_new_clusters_data() -> TestResul
             task.await??;
         }
     }
-    for file in ["new1/refused-by", "new2/refused-by"].map(|name| shell.path(name)).iter().filter(|file| file.exists())
-    {
-        fs::remove_file(file)?;
-    }
+    shell.ok("for dir in new1 new2; do raft-tui unblock refused-by --data-dir $dir; done");
     let [one, two] = founders("new");
     let running = [start(one).await?, start(two).await?];
     assert_value(&running[0].0.client().await?, "new").await
