@@ -41,7 +41,7 @@ pub(super) fn unpack(archive: &Path, into: &Path) {
     assert!(tar.status().expect("the command should run").success(), "{}", archive.display());
 }
 
-fn unpacked(archive: &Path) -> tempfile::TempDir {
+pub(super) fn unpacked(archive: &Path) -> tempfile::TempDir {
     let directory = tempfile::tempdir().expect("the temp dir should be created");
     unpack(archive, directory.path());
     directory
@@ -57,7 +57,7 @@ fn open(node: &Path) -> (FjallStorage, Recovered) {
 }
 
 /// Counts the quarantined databases (`db.broken` directories) of all nodes in `data`.
-fn count_broken_databases(data: &Path) -> usize {
+pub(super) fn count_broken_databases(data: &Path) -> usize {
     let list = |path: &Path| fs::read_dir(path).into_iter().flatten().flatten();
     let names = list(data).flat_map(|node| list(&node.path())).map(|entry| entry.file_name());
     names.filter(|name| name.to_string_lossy().starts_with("db.broken")).count()
@@ -65,7 +65,7 @@ fn count_broken_databases(data: &Path) -> usize {
 
 /// Checks the data that the fixture script `make.sh` wrote. Each call also increments a counter in
 /// the store, which the next call checks. `start` is the number of earlier calls.
-fn check_content(console: &mut Program, start: u64) {
+pub(super) fn check_content(console: &mut Program, start: u64) {
     console.request_all_ok(&["wait leader", "wait converged"]);
     let status = console.request_ok("status")["status"].clone();
     let members = status["nodes"]
@@ -219,8 +219,28 @@ fn data_from_0_7_0_opens_in_node_processes() {
 }
 
 #[test]
+fn data_from_0_8_0_opens_in_one_process() {
+    assert_opens_in_process("54f00ac6", 6);
+}
+
+#[test]
+fn data_from_0_8_0_opens_in_node_processes() {
+    assert_opens_as_processes("54f00ac6", 4);
+}
+
+#[test]
 fn snapshot_file_from_0_7_0_opens_and_its_record_is_enough_to_recover() {
-    let archive = fixture("83a91678/large-snapshot-closed.tar.gz");
+    assert_snapshot_file_opens_and_recovers("83a91678");
+}
+
+#[test]
+#[ignore = "real time"]
+fn snapshot_file_from_0_8_0_opens_and_its_record_is_enough_to_recover() {
+    assert_snapshot_file_opens_and_recovers("54f00ac6");
+}
+
+fn assert_snapshot_file_opens_and_recovers(release: &str) {
+    let archive = fixture(release).join("large-snapshot-closed.tar.gz");
     let mut nodes = Nodes::prepare(3, &[]);
     unpack(&archive, &nodes.path(""));
     nodes.start_all();

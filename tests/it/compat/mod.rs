@@ -6,6 +6,7 @@ mod data_directories;
 mod files;
 mod json_fields;
 mod nightly;
+mod succession;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -15,9 +16,10 @@ use crate::support::command::clean_command;
 use crate::support::golden::assert_golden;
 use crate::support::nodes::PROGRAM;
 
-/// The commit hashes of releases 0.1.1 to 0.7.0, which name their fixtures. Release 0.1.0
+/// The commit hashes of releases 0.1.1 to 0.8.0, which name their fixtures. Release 0.1.0
 /// is omitted, because it did not write every kind of file.
-const RELEASES: [&str; 7] = ["8ee281b", "ea9f5ac8", "89f5bcb1", "72dbb8d3", "49663cdf", "7e6cfe02", "83a91678"];
+const RELEASES: [&str; 8] =
+    ["8ee281b", "ea9f5ac8", "89f5bcb1", "72dbb8d3", "49663cdf", "7e6cfe02", "83a91678", "54f00ac6"];
 
 /// Returns the path of a file in `tests/fixtures`.
 fn fixture(name: &str) -> PathBuf {

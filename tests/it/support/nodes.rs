@@ -39,6 +39,7 @@ pub struct Nodes {
     children: BTreeMap<u64, Child>,
     removed: BTreeSet<u64>,
     extra: Vec<String>,
+    cluster_name: &'static str,
     /// The binary that is used to start nodes.
     program: PathBuf,
     /// Whether nodes run under strace, which writes to `n1.calls`, `n2.calls` and so on.
@@ -70,6 +71,7 @@ impl Nodes {
             children: BTreeMap::new(),
             removed: BTreeSet::new(),
             extra: extra.iter().map(ToString::to_string).collect(),
+            cluster_name: "proof",
             program: PROGRAM.into(),
             is_traced: false,
         };
@@ -80,6 +82,11 @@ impl Nodes {
     /// Sets the executable for nodes that are started after this call.
     pub fn use_program(&mut self, program: &Path) {
         program.clone_into(&mut self.program);
+    }
+
+    /// Sets the cluster's name for the nodes that start from now on.
+    pub const fn use_cluster_name(&mut self, name: &'static str) {
+        self.cluster_name = name;
     }
 
     /// Starts all nodes. Panics if a node is already running.
@@ -150,7 +157,7 @@ impl Nodes {
             // tracer.
             command.args(["-D", "-f", "-qq", "-s0", "-o"]).arg(self.path(&format!("n{id}.calls"))).arg(&self.program);
         }
-        command.args(["node", "--id", &id.to_string(), "--cluster", "proof", "--chaos", "--enable-chaos"]);
+        command.args(["node", "--id", &id.to_string(), "--cluster", self.cluster_name, "--chaos", "--enable-chaos"]);
         if id <= self.initial_size {
             let peers: Vec<_> = (1..=self.initial_size).map(|id| format!("{id}={}", self.peer_address(id))).collect();
             command.args(["--peers", &peers.join(",")]);
