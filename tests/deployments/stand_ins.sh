@@ -74,6 +74,20 @@ apply_object() {
   read -r name && cat >"$TOP/kube/$name"
 }
 
+# Prints the value of a key in a config map, if both exist.
+value_of() { [ ! -e "$TOP/kube/$1" ] || command sed -n "s/^$2=//p" "$TOP/kube/$1"; }
+
+# Prints the StatefulSet's variables: the manifest's, unless `set env` has replaced them.
+list_variables() {
+  local manifest=$TOP/deploy/kubernetes.yaml
+  grep configMapKeyRef "$manifest"
+  if [ -e "$TOP/kube/env" ]; then
+    cat "$TOP/kube/env"
+  else
+    tr -d '"' <"$manifest" | command sed -n 's/.*{ name: \(RAFT_[A-Z_]*\), value: \(.*\) }$/\1=\2/p'
+  fi
+}
+
 kubectl() {
   count_call || return
   local kube=$TOP/kube word
@@ -92,7 +106,8 @@ kubectl() {
     'get configmap raft-data --ignore-not-found -o jsonpath={.data.dir} {.data.earlier}')
       [ ! -e "$kube/raft-data" ] || cut -d= -f2 "$kube/raft-data" | paste -sd' '
       ;;
-    'set env statefulset/raft --list') grep configMapKeyRef "$TOP/deploy/kubernetes.yaml" ;;
+    'get configmap '*' --ignore-not-found -o jsonpath={.data.'*'}') word=${6##*.} && value_of "$3" "${word%\}}" ;;
+    'set env statefulset/raft --list') list_variables ;;
     'set env statefulset/raft RAFT_'*) printf '%s\n' "${@:4}" >"$kube/env" ;;
     'create -f -') create_pod ;;
     'create configmap '*' --dry-run=client -o yaml') printf '%s\n' "${@:3}" | grep -v -e ^-- -e ^-o$ -e ^yaml$ ;;
@@ -106,6 +121,7 @@ kubectl() {
     'delete configmap '*' --ignore-not-found') for word in "${@:3}"; do rm -f "$kube/$word"; done ;;
     'delete pvc data-raft-'?) [ ! -e "$TOP/wanted/$(host_of "$3")" ] && rm -r "$TOP/raft$(host_of "$3")"/volume/* ;;
     'exec -i raft-maintenance -- raft-tui '*) (cd "$TOP/raft$(cat "$kube/pod")" && command "${@:5}") ;;
+    'exec raft-maintenance -- raft-tui '*) (cd "$TOP/raft$(cat "$kube/pod")" && command "${@:4}" </dev/null) ;;
     'exec raft-'?' -- raft-tui '*) command "${@:4}" --endpoints "$2.raft:7101" --token-file pki/tokens --tls-ca pki/ca.pem </dev/null ;;
     *) unknown kubectl "$@" ;;
   esac

@@ -2,7 +2,7 @@
 
 use yaml_rust2::YamlLoader;
 
-use super::pasting::{BACKUP_PAGE, Block, Managed, blocks_after};
+use super::pasting::{BACKUP_PAGE, Block, EXAMPLE_MARK, Managed, blocks_after};
 use super::{Deployment, KUBERNETES, PAGE, Variables, compose_variables, image, localized, map_port, pod_variables};
 use crate::support::command::ChildGuard;
 use crate::support::lan::OPERATOR;
@@ -17,6 +17,7 @@ struct Blocks {
     recover: Block,
     grow: Block,
     shrink: Block,
+    go_back: Block,
 }
 
 impl Blocks {
@@ -30,7 +31,13 @@ impl Blocks {
             recover: block(&recovery[0]),
             grow: block(&recovery[1]),
             shrink: block(&shrink.expect("the page should have a block for shrinking")),
+            go_back: block(&blocks_after(BACKUP_PAGE, &format!("Go back {platform}"))[0]),
         }
+    }
+
+    /// Returns the block that undoes the restore or recovery with this mark. Kubernetes needs none.
+    fn undoing(&self, mark: &str) -> Block {
+        Block { text: self.go_back.text.replace(EXAMPLE_MARK, mark), ..self.go_back.clone() }
     }
 }
 
@@ -131,6 +138,54 @@ fn follow_the_manual(Platform { managed, blocks, .. }: &mut Platform) {
     managed.cluster.assert_refuses_to_start(1);
 }
 
+/// Undoes a restore, and then one of a cluster with changed ids. `newer_dir` matches the
+/// directory in which the first node keeps what it had after the first restore.
+fn go_back(Platform { managed, blocks, .. }: &mut Platform, newer_dir: &str) {
+    managed.write_around_a_backup();
+    managed.run_only(&[]);
+    // As if two old nodes had been started beside the newer cluster.
+    managed.cluster.shell.ok("touch raft{1,2}/volume/data/superseded");
+    let restore = blocks.restore.replacing("name=prod", "name=second");
+    managed.paste(&restore);
+    managed.ask(1, "submit SET later 1");
+    managed.assert_voters(1, &["n1", "n2", "n3"]);
+
+    let undo = blocks.undoing(&managed.restore_mark("second"));
+    managed.paste(&undo);
+    managed.assert_voters(1, &["n1", "n2", "n3"]);
+    managed.assert_keys(1, &["saved", "unsaved"]);
+    managed.assert_keeps_later_write(newer_dir);
+    managed.assert_already_undone(&undo);
+    managed.assert_refuses(&restore);
+
+    // The old cluster has ids and peers that the shipped files do not give it.
+    managed.paste(&blocks.recover);
+    managed.paste(&blocks.grow);
+    managed.assert_voters(1, &["n1", "n4", "n5"]);
+    managed.paste(&blocks.restore);
+    managed.assert_keys(1, &["saved"]);
+    managed.paste(&blocks.undoing(&managed.restore_mark("prod")));
+    managed.assert_voters(1, &["n1", "n4", "n5"]);
+    managed.assert_keys(1, &["saved", "unsaved"]);
+}
+
+/// Undoes a recovery after which only two of the old directories are left.
+fn go_back_without_one_disk(Platform { managed, blocks, .. }: &mut Platform) {
+    managed.write_around_a_backup();
+    managed.run_only(&[1]);
+    managed.cluster.lose_disk(2);
+    managed.paste(&blocks.recover);
+    managed.paste(&blocks.grow);
+    managed.ask(1, "submit SET later 1");
+    managed.run_only(&[]);
+
+    let undo = blocks.undoing("recovered-prod");
+    managed.assert_survives_interruptions(&undo, "test -z \"$(ls wanted)\"");
+    managed.paste(&undo);
+    assert_eq!(managed.exit_code(2), Some(76));
+    managed.assert_keys(3, &["saved", "unsaved"]);
+}
+
 fn interrupt_the_blocks(Platform { managed, blocks, .. }: &mut Platform) {
     managed.write_around_a_backup();
     managed.run_only(&[]);
@@ -154,6 +209,34 @@ fn compose_cluster_is_recovered_restored_and_shrunk() {
 fn stateful_set_is_recovered_restored_and_shrunk() {
     let Some(mut platform) = kubernetes() else { return };
     follow_the_manual(&mut platform);
+}
+
+#[test]
+#[ignore = "needs root, iproute2 and socat"]
+fn compose_cluster_goes_back_after_a_restore() {
+    let Some(mut platform) = compose() else { return };
+    go_back(&mut platform, "raft1/volume/data.before-undoing-*");
+}
+
+#[test]
+#[ignore = "needs root and iproute2"]
+fn stateful_set_goes_back_after_a_restore() {
+    let Some(mut platform) = kubernetes() else { return };
+    go_back(&mut platform, "raft1/volume/restored-second-*");
+}
+
+#[test]
+#[ignore = "needs root, iproute2 and socat"]
+fn compose_cluster_goes_back_after_a_recovery_despite_interruptions() {
+    let Some(mut platform) = compose() else { return };
+    go_back_without_one_disk(&mut platform);
+}
+
+#[test]
+#[ignore = "needs root and iproute2"]
+fn stateful_set_goes_back_after_a_recovery_despite_interruptions() {
+    let Some(mut platform) = kubernetes() else { return };
+    go_back_without_one_disk(&mut platform);
 }
 
 #[test]

@@ -12,13 +12,16 @@ pub(super) const BACKUP_PAGE: &str = include_str!("../../../../docs/operating/ba
 const STAND_INS: &str = include_str!("../../../deployments/stand_ins.sh");
 
 /// Everything that a block may change.
-const STATE: &str = "raft1 raft2 raft3 wanted kube .env";
+const STATE: &str = "raft1 raft2 raft3 wanted kube .env*";
 
 /// Prints what a block has achieved: the node directories, where their data came from, the settings,
 /// and the nodes that run.
-const RESULT: &str = "find raft? wanted kube -name fence -o -name removed -o -path 'wanted/*' -o -path 'kube/*' | sort
-    find raft? kube -type f \\( -name origin -o -name node.toml -o -path 'kube/*' \\) | sort | xargs cat
-    sort -u .env";
+const RESULT: &str = "find raft? wanted kube -name fence -o -name removed -o -name superseded -o -path 'wanted/*' -o -path 'kube/*' | sort
+    find raft? kube -type f \\( -name origin -o -name 'node.toml*' -o -path 'kube/*' \\) | sort | xargs cat
+    for file in .env*; do sort -u $file; done";
+
+/// The mark in the blocks for going back, which the operator replaces.
+pub(super) const EXAMPLE_MARK: &str = "restored-prod-1234567890";
 
 /// Returns the shell blocks that follow a heading.
 pub(super) fn blocks_after(page: &str, heading: &str) -> Vec<String> {
@@ -119,6 +122,26 @@ impl Managed {
         assert_eq!((self.cluster.shell.ok(RESULT), self.process_ids()), before);
     }
 
+    /// Asserts that a block for going back, which has finished before, changes nothing.
+    pub(super) fn assert_already_undone(&mut self, block: &Block) {
+        let before = (self.cluster.shell.ok(RESULT), self.process_ids());
+        let output = self.paste_with(block, "");
+        assert!(output.code == 1 && output.contains_all(&["Already undone"]), "{output:?}");
+        assert_eq!((self.cluster.shell.ok(RESULT), self.process_ids()), before);
+    }
+
+    /// Returns the mark that restoring the backup as the cluster `name` leaves.
+    pub(super) fn restore_mark(&self, name: &str) -> String {
+        format!("restored-{name}-{}", self.cluster.shell.ok("cksum < monday.backup | cut -d' ' -f1").trim())
+    }
+
+    /// Asserts that the stopped node in the one directory that matches `pattern` has the key `later`.
+    pub(super) fn assert_keeps_later_write(&self, pattern: &str) {
+        self.cluster.shell.ok(&format!(
+            "raft-tui recover --data-dir {pattern} --to kept --as-only-member --yes; grep -rq later kept; rm -r kept"
+        ));
+    }
+
     /// Asserts that a block exits with `code`, and leaves the data, the settings and the services as they were.
     pub(super) fn assert_fails_without_a_change(&mut self, block: &Block, code: i32) {
         let before = (self.cluster.shell.ok(RESULT), self.data());
@@ -162,7 +185,9 @@ impl Managed {
 
     /// Returns the checksums of the files on the volumes.
     fn data(&self) -> BTreeSet<String> {
-        let sums = self.cluster.shell.ok("find raft?/volume* -type f -exec cksum {} + | cut -d' ' -f1,2");
+        // Going back deletes these two, which hold no data.
+        let files = "find raft?/volume* -type f ! -name removed ! -name superseded";
+        let sums = self.cluster.shell.ok(&format!("{files} -exec cksum {{}} + | cut -d' ' -f1,2"));
         sums.lines().map(str::to_owned).collect()
     }
 

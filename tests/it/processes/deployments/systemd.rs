@@ -3,25 +3,46 @@
 //! Host 1 has the manual's data directory. The other two have one that cannot be renamed: the unit's
 //! state directory on host 2, and a mount point on host 3.
 
-use super::pasting::{BACKUP_PAGE, Block, Managed, blocks_after};
+use super::pasting::{BACKUP_PAGE, Block, EXAMPLE_MARK, Managed, blocks_after};
 use super::{Deployment, UNIT, Variables, step};
+use crate::support::wait::until;
 
 /// A node that starts after an interruption must find data, or else refuse to found a cluster.
 const NO_EMPTY_CLUSTER: &str = "test -e raft1/volume/data/fence || ! grep ^bootstrap raft1/etc/node.toml";
 
-fn block(host: u64, heading: &str) -> Block {
-    let printed = blocks_after(BACKUP_PAGE, heading).remove(0);
+const GOING_BACK: &str = "Go back with systemd";
+
+/// Returns the block with this `index` after a heading.
+fn block(host: u64, heading: &str, index: usize) -> Block {
+    let printed = blocks_after(BACKUP_PAGE, heading).remove(index);
     let text = printed.replace("/etc/raft-tui", "$HOME/etc").replace("/var/lib/raft-tui", "$HOME/volume");
     let mount = if host == 3 { "mount --bind volume/data volume/data\n" } else { "" };
     Block { host, text: format!("{mount}{text}"), start: "systemctl start raft-tui" }
 }
 
 fn restore(host: u64) -> Block {
-    block(host, "Restore a backup").replacing("id=1\n", &format!("id={host}\n"))
+    block(host, "Restore a backup", 0).replacing("id=1\n", &format!("id={host}\n"))
 }
 
 fn recover(host: u64) -> Block {
-    block(host, "A lost majority").replacing("1=raft1:7001", &format!("{host}=raft{host}:7001"))
+    block(host, "A lost majority", 0).replacing("1=raft1:7001", &format!("{host}=raft{host}:7001"))
+}
+
+fn go_back(host: u64, mark: &str) -> Block {
+    block(host, GOING_BACK, 1).replacing(EXAMPLE_MARK, mark)
+}
+
+fn stop_all(managed: &mut Managed) {
+    for host in 1..=3 {
+        managed.paste(&block(host, GOING_BACK, 0));
+    }
+    assert!(managed.cluster.running.is_empty());
+}
+
+/// Starts the old node on `host` beside a newer cluster, and waits until it has given way.
+fn let_old_node_give_way(managed: &mut Managed, host: u64, dir: &str) {
+    managed.paste(&Block { text: "systemctl start raft-tui".into(), ..recover(host) });
+    until("the hold", || managed.cluster.shell.path(dir).join("superseded").exists());
 }
 
 /// Copies the first settings to all hosts, with `bootstrap-once`.
@@ -115,6 +136,73 @@ fn recovery_happens_once_and_old_settings_do_not_undo_it() {
     deploy_settings(&managed);
     managed.run_only(&[1, 2, 3]);
     assert_eq!([1, 2, 3].map(|host| managed.exit_code(host)), [Some(78), Some(76), Some(76)]);
+}
+
+#[test]
+#[ignore = "needs root and iproute2"]
+fn going_back_after_a_restore_serves_the_writes_since_the_backup() {
+    let Some(mut managed) = stopped_cluster() else { return };
+    // The restored cluster gets another name, which going back must undo.
+    for host in [2, 3] {
+        managed.cluster.shell.ok(&format!("sed -i /^cluster/s/prod/second/ raft{host}/etc/node.toml"));
+        managed.paste(&restore(host));
+    }
+    managed.ask(2, "submit SET later 1");
+    let_old_node_give_way(&mut managed, 1, "raft1/volume/data");
+    managed.cluster.shell.ok("sed -i /^cluster/s/prod/second/ raft1/etc/node.toml");
+    managed.paste(&restore(1));
+    managed.assert_voters(1, &["n1", "n2", "n3"]);
+    managed.assert_keys(1, &["later", "saved"]);
+
+    let mark = managed.restore_mark("second");
+    stop_all(&mut managed);
+    for host in 1..=3 {
+        managed.paste(&go_back(host, &mark));
+    }
+    managed.assert_voters(1, &["n1", "n2", "n3"]);
+    managed.assert_keys(1, &["saved", "unsaved"]);
+    assert_eq!(managed.cluster.shell.ok("find raft? -name superseded; grep ^boot raft?/etc/node.toml || true"), "");
+
+    for pattern in
+        ["raft1/volume/data.before-undoing-*", "raft2/volume/restored-*.data", "raft3/volume/restored-*.data"]
+    {
+        managed.assert_keeps_later_write(pattern);
+    }
+    for host in 1..=3 {
+        managed.assert_already_undone(&go_back(host, &mark));
+    }
+}
+
+#[test]
+#[ignore = "needs root and iproute2"]
+fn going_back_after_a_recovery_brings_back_the_old_members() {
+    let Some(mut managed) = stopped_cluster() else { return };
+    managed.paste(&recover(1));
+    managed.ask(1, "submit SET later 1");
+    let_old_node_give_way(&mut managed, 2, "raft2/volume");
+    let_old_node_give_way(&mut managed, 3, "raft3/volume/data");
+
+    stop_all(&mut managed);
+    managed.paste(&go_back(1, "recovered-prod"));
+    managed.paste(&block(2, GOING_BACK, 2).replacing("volume/data", "volume"));
+    managed.paste(&block(3, GOING_BACK, 2));
+
+    managed.assert_voters(1, &["n1", "n2", "n3"]);
+    managed.assert_keys(1, &["saved", "unsaved"]);
+    managed.assert_keeps_later_write("raft1/volume/data.before-undoing-*");
+    managed.assert_refuses(&recover(1));
+}
+
+#[test]
+#[ignore = "needs root and iproute2"]
+fn interrupted_going_back_finishes_when_pasted_again() {
+    let Some(mut managed) = stopped_cluster() else { return };
+    let mark = managed.restore_mark("prod");
+    for host in 1..=3 {
+        managed.paste(&restore(host));
+        managed.run_only(&[]);
+        managed.assert_survives_interruptions(&go_back(host, &mark), NO_EMPTY_CLUSTER);
+    }
 }
 
 #[test]
