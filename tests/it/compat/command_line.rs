@@ -88,6 +88,7 @@ fn commands_keep_their_exit_codes() {
         "node --id 1 --peers 1=TAKEN --listen TAKEN --control NOBODY --data-dir new --bootstrap",
         "node --id 1 --peers 1=TAKEN --listen TAKEN --control NOBODY --data-dir empty",
         "node --config garbage",
+        "unblock superseded --data-dir missing",
         "--plain --data-dir garbage/data",
         "sim --history missing/history",
         "ctl crash leader --endpoints lab:3",
