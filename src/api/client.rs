@@ -85,6 +85,12 @@ impl Client {
         ClientBuilder { addresses, client_timeout: CLIENT_TIMEOUT, token_file: None, tls_ca: None }
     }
 
+    /// Wraps a session that a test has attached on its own network.
+    #[doc(hidden)]
+    pub const fn of_session(session: Session) -> Self {
+        Self { session, local: None }
+    }
+
     /// Replicates a command and waits until it is applied.
     ///
     /// The client retries if the leader crashes or becomes unreachable, but the command is applied

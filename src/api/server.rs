@@ -20,7 +20,9 @@ use crate::server::host::{self, Ended, Host};
 use crate::server::{NodeConfig, TlsFiles};
 use crate::storage::{Identity, Storage, StorageError};
 use crate::transport::address::{self, Purpose};
+use crate::transport::clock::ClusterClock;
 use crate::transport::in_process::ShortcutNet;
+use crate::transport::net::Net;
 
 /// A single cluster node that communicates over TCP and stores its log on disk.
 ///
@@ -313,7 +315,7 @@ impl ServerBuilder {
     /// all. The directory must be missing or empty, and a [store of your own](Self::storage) must be
     /// new. This call blocks on disk I/O, and can be repeated after a failure.
     pub fn restore(&self, backup: impl AsRef<Path>) -> Result<(), NodeError> {
-        let NodeConfig { data_dir, id, peers, cluster, storage, .. } = self.build()?;
+        let NodeConfig { data_dir, id, peers, cluster, storage, chaos, .. } = self.build()?;
         if peers.is_empty() {
             return Err(NodeError::Settings("restore() needs peers()".to_owned()));
         }
@@ -323,7 +325,7 @@ impl ServerBuilder {
             id,
             members: peers.into_keys().collect(),
             cluster: Some(cluster),
-            chaos: false,
+            chaos,
         };
         recovery::restore(&recovery::read_backup(backup.as_ref())?, &options)?;
         Ok(())
@@ -424,6 +426,20 @@ impl ServerBuilder {
             #[cfg(feature = "metrics")]
             monitoring,
         })
+    }
+
+    /// Starts the node on a test's network and clock. The result runs it until `stop` completes.
+    #[doc(hidden)]
+    pub async fn start_simulated(
+        self,
+        net: Arc<dyn Net>,
+        clock: ClusterClock,
+        seed: u64,
+        stop: impl Future<Output = ()>,
+    ) -> Result<impl Future<Output = Ended>, NodeError> {
+        let config = NodeConfig { clock: Some(clock), seed, ..self.build()? };
+        let host = host::start_on(net, config).await?;
+        Ok(host.run(stop, std::future::ready(())))
     }
 
     /// Starts the node and runs it until it halts.

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
+use super::succession::Succession;
 use crate::raft::NodeId;
 use crate::util::time::ClusterTime;
 
@@ -28,7 +29,8 @@ impl Alarm {
     /// the console raises them itself. Their `node` may be healthy.
     pub(crate) fn prefix(&self) -> String {
         match self.kind {
-            AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } | AlarmKind::Predecessor { .. } => String::new(),
+            AlarmKind::Diverged { .. } | AlarmKind::Endpoint { .. } => String::new(),
+            _ if self.kind.is_about_relative() => String::new(),
             AlarmKind::Reported(_) | AlarmKind::Signal { .. } | AlarmKind::NoConnection => format!("{}: ", self.node),
             _ => format!("alarm on {}: ", self.node),
         }
@@ -120,6 +122,12 @@ pub enum AlarmKind {
     /// Such a node answers at `address`, and the session's cluster is its successor. The node id in
     /// this alarm has no meaning.
     Predecessor { address: String },
+    /// What the node of one of the last two alarms knows about the successor. `is_member` is set for
+    /// the first.
+    Succession { facts: Box<Succession>, is_member: bool },
+    /// A node that was restored from a backup, and whose cluster has had no leader since, answers at
+    /// `address`. The node id in this alarm has no meaning.
+    UnusedRestore { address: String },
 }
 
 impl AlarmKind {
@@ -132,9 +140,9 @@ impl AlarmKind {
             Self::Certificate | Self::CertificateExpiry => "certificate",
             Self::Identity => "identity",
             Self::Address => "address",
-            Self::Settings | Self::OtherCluster { .. } => "settings",
+            Self::Settings | Self::OtherCluster { .. } | Self::UnusedRestore { .. } => "settings",
             Self::Meeting { .. } => "meeting",
-            Self::Superseded { .. } | Self::Predecessor { .. } => "superseded",
+            Self::Superseded { .. } | Self::Predecessor { .. } | Self::Succession { .. } => "superseded",
             Self::Diverged { .. } => "diverged",
             Self::Reported(cause) | Self::Endpoint { cause, .. } | Self::Signal { cause, .. } => cause.name(),
             Self::Halted { .. } => "halted",
@@ -158,6 +166,11 @@ impl AlarmKind {
             Self::Reported(cause) | Self::Signal { cause, .. } => Some(*cause),
             _ => None,
         }
+    }
+
+    /// Whether the alarm is about a cluster from which the session's comes, or one that comes from it.
+    pub(crate) const fn is_about_relative(&self) -> bool {
+        matches!(self, Self::Predecessor { .. } | Self::Succession { .. } | Self::UnusedRestore { .. })
     }
 
     /// Whether the cluster refuses all writes while the alarm lasts.

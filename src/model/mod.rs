@@ -91,6 +91,7 @@ pub mod journal;
 pub(crate) mod kind;
 pub(crate) mod lag_trend;
 mod limits;
+pub mod lineage;
 mod log_entry;
 pub mod member_plan;
 mod metrics;
@@ -112,6 +113,7 @@ pub mod signal;
 pub mod simulation;
 pub(crate) mod split;
 pub(crate) mod steps;
+pub mod succession;
 #[cfg(test)]
 mod tests;
 pub(crate) mod timing;

@@ -1,26 +1,34 @@
-//! Tells clusters apart where their ids cannot, and says which one has replaced which.
+//! Tells clusters apart where their ids cannot.
 //!
 //! A cluster's id is derived from its name and its founders' ids, so two clusters can share it. The
 //! ids of their stores are random, and every member knows those of the peers that it has met.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::lineage::Ancestry;
+use super::succession::Succession;
 use crate::raft::NodeId;
 
-/// What a node knows about where its cluster comes from. Nodes of release 0.7.0 and other engines
-/// report nothing, which matches any cluster.
+/// The file in a data directory that lists the peers that refuse its node, one id on each line.
+pub(crate) const REFUSED_FILE: &str = "refused-by";
+/// The file that exists while a node is held for a successor. It has the address and the id of one.
+pub(crate) const SUPERSEDED_FILE: &str = "superseded";
+
+/// What a node knows about where its cluster comes from. Other engines report nothing, which
+/// matches any cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
     /// The store ids of the node and of the peers that it has met. A node that waits for the other
     /// founders, or whose store is refused, reports none: it serves nothing, and needs a repair as
     /// the member that it claims to be.
     pub stores: BTreeMap<NodeId, u128>,
-    pub predecessor: Option<Predecessor>,
+    pub ancestry: Ancestry,
     /// Whether the node has found a successor of its cluster, and therefore does not serve.
     pub is_superseded: bool,
+    /// What it knows about that successor. Nodes of release 0.8.0 do not say.
+    pub succession: Option<Succession>,
 }
 
 impl Provenance {
@@ -43,31 +51,7 @@ impl Provenance {
         for (node, store) in &other.stores {
             self.stores.entry(*node).or_insert(*store);
         }
-        self.predecessor = self.predecessor.or(other.predecessor);
-    }
-}
-
-/// The cluster from which another one was restored or recovered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Predecessor {
-    pub cluster: u128,
-    /// When that was done, in microseconds of Unix time.
-    pub replaced_at_us: u64,
-}
-
-impl Predecessor {
-    /// The file in a data directory that holds this, as `Display` writes it.
-    pub(crate) const FILE: &str = "predecessor";
-
-    pub(crate) fn parse(text: &str) -> Option<Self> {
-        let (cluster, replaced_at_us) = text.trim().split_once(' ')?;
-        Some(Self { cluster: u128::from_str_radix(cluster, 16).ok()?, replaced_at_us: replaced_at_us.parse().ok()? })
-    }
-}
-
-impl fmt::Display for Predecessor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{:032x} {}", self.cluster, self.replaced_at_us)
+        self.ancestry.learn_from(&other.ancestry);
     }
 }
 

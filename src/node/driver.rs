@@ -304,7 +304,11 @@ impl<A: Responder> Driver<A> {
         let sleep = |is_idle, at| clock.sleep_on(if is_idle { idle_timer } else { &busy_timer }, at);
         let mut tick_due = pin!(sleep(false, wake_at));
         let mut report_due = pin!(tokio::time::sleep(REPORT_INTERVAL));
+        let is_time_virtual = clock.is_virtual();
         loop {
+            if is_time_virtual {
+                self.block_until_written();
+            }
             if self.has_unreported_changes && self.reported_at.is_none_or(|at| at.elapsed() >= REPORT_INTERVAL) {
                 self.publish();
             }
@@ -350,6 +354,14 @@ impl<A: Responder> Driver<A> {
             if let Err(exit) = self.process_ready(&mut inputs) {
                 return exit;
             }
+        }
+    }
+
+    /// Virtual time would race ahead while the writer thread works, and the disk would seem to hang.
+    fn block_until_written(&self) {
+        let is_writing = self.disk_watch.oldest(Instant::now()).is_some();
+        while is_writing && self.disk_replies.is_empty() && !self.disk_replies.is_closed() {
+            std::thread::yield_now();
         }
     }
 

@@ -11,6 +11,7 @@ use crate::node::driver::MachineFactory;
 use crate::node::tracer::TraceSink;
 use crate::raft::{Configuration, NodeId, Options, TICK_US, Ticks};
 use crate::storage::{Identity, Storage, StorageError};
+use crate::transport::clock::ClusterClock;
 use crate::transport::tls::{Tls, TlsError};
 
 /// The default number of applied entries between snapshots.
@@ -81,6 +82,8 @@ pub(crate) struct NodeConfig {
     pub insecure: bool,
     /// The destination of the node's trace, if tracing is enabled.
     pub trace: Option<TraceSink>,
+    /// A clock to use instead of the machine's, for tests in virtual time.
+    pub clock: Option<ClusterClock>,
 }
 
 impl Default for NodeConfig {
@@ -115,6 +118,7 @@ impl Default for NodeConfig {
             tls: None,
             insecure: false,
             trace: None,
+            clock: None,
         }
     }
 }

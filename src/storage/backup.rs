@@ -8,6 +8,9 @@
 //! The label identifies the source cluster and holds the snapshot metadata, encoded as in a node's
 //! database. It comes last because the body's size and checksum aren't known earlier.
 //!
+//! In format 2, the label ends with the ancestry of the source cluster. The backup of a cluster
+//! that was never restored or recovered has none, and is written in format 1.
+//!
 //! A backup gets its final name only once it is complete and durable. A file that is corrupt
 //! anywhere is rejected entirely.
 
@@ -21,13 +24,14 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 use super::StorageError;
 use super::files::IoContext;
 use super::records::{Unreadable, snapshot_from_bytes, snapshot_to_bytes};
+use crate::model::lineage::Ancestry;
 use crate::raft::{Digest, NodeId, SnapshotMeta};
 use crate::util::codec;
 use crate::util::durable::{NewFile, PRIVATE};
 
 pub(crate) const MAGIC: [u8; 8] = *b"RAFTBAK1";
-/// The format version that this release writes, and the newest that it reads.
-const FORMAT: u32 = 1;
+/// The newest format version that this release writes and reads.
+const FORMAT: u32 = 2;
 const HEADER_BYTES: u64 = 8 + 4 + 4;
 const TAIL_BYTES: u64 = 4 + 16;
 /// The maximum size of a backup's label, which holds its metadata. Even a cluster with many members
@@ -68,6 +72,7 @@ pub struct Backup {
     pub label: BackupLabel,
     /// The metadata of the snapshot in the backup.
     pub snapshot: SnapshotMeta,
+    pub ancestry: Ancestry,
     /// A checksum that identifies the backup. It covers both the metadata and the snapshot's
     /// checksum, so backups with the same ID are copies of each other.
     pub id: u128,
@@ -81,11 +86,11 @@ pub(crate) struct BackupWriter {
     size_bytes: u64,
 }
 
-fn header() -> [u8; HEADER_BYTES as usize] {
+fn header(format: u32) -> [u8; HEADER_BYTES as usize] {
     let mut header = [0; HEADER_BYTES as usize];
     header[..8].copy_from_slice(&MAGIC);
-    header[8..12].copy_from_slice(&FORMAT.to_le_bytes());
-    header[12..].copy_from_slice(&FORMAT.to_le_bytes());
+    header[8..12].copy_from_slice(&format.to_le_bytes());
+    header[12..].copy_from_slice(&format.to_le_bytes());
     header
 }
 
@@ -95,7 +100,8 @@ impl BackupWriter {
         NewFile::remove_abandoned(path);
         let new = NewFile::new(path, PRIVATE).context("creating", path)?;
         let mut file = io::BufWriter::with_capacity(BUFFER_BYTES, new);
-        file.write_all(&header()).context("writing", path)?;
+        // The format is only known at the end.
+        file.write_all(&[0; HEADER_BYTES as usize]).context("writing", path)?;
         Ok(Self { path: path.to_owned(), file, hash: Xxh3::new(), size_bytes: 0 })
     }
 
@@ -112,6 +118,7 @@ impl BackupWriter {
         self,
         label: BackupLabel,
         snapshot: SnapshotMeta,
+        ancestry: Ancestry,
         overwrite: bool,
     ) -> Result<Backup, StorageError> {
         let Self { path, mut file, hash, size_bytes } = self;
@@ -120,14 +127,20 @@ impl BackupWriter {
             return Err(corrupt("the received data differs from what the node sent; take the backup again".to_owned()));
         }
         let trailer = Trailer { label, snapshot: snapshot_to_bytes(&snapshot).map_err(corrupt)? };
-        let bytes = codec::encode(&trailer).map_err(|error| corrupt(error.to_string()))?;
+        let (header, bytes) = if ancestry.is_founded() {
+            (header(1), codec::encode(&trailer))
+        } else {
+            (header(FORMAT), codec::encode(&(&trailer, &ancestry)))
+        };
+        let bytes = bytes.map_err(|error| corrupt(error.to_string()))?;
         let length = u32::try_from(bytes.len()).map_err(|_| corrupt("its label is too long".to_owned()))?;
-        let id = checksum(&header(), &bytes, length);
+        let id = checksum(&header, &bytes, length);
         let tail = [&bytes[..], &length.to_le_bytes(), &id.to_le_bytes()].concat();
         file.write_all(&tail).context("writing", &path)?;
+        file.rewind().and_then(|()| file.write_all(&header)).context("writing", &path)?;
         let new = file.into_inner().map_err(io::IntoInnerError::into_error).context("writing", &path)?;
         new.publish(overwrite).context("naming", &path)?;
-        Ok(Backup { path, label: trailer.label, snapshot, id })
+        Ok(Backup { path, label: trailer.label, snapshot, ancestry, id })
     }
 }
 
@@ -191,12 +204,16 @@ impl Backup {
             let path = path.to_owned();
             return Err(StorageError::NewerFormat { path, found: oldest_reader, supported: FORMAT });
         }
-        let Trailer { label, snapshot } = codec::decode(&label).map_err(|error| corrupt(&error.to_string()))?;
+        let decoded = match oldest_reader {
+            1 => codec::decode(&label).map(|trailer| (trailer, Ancestry::default())),
+            _ => codec::decode(&label),
+        };
+        let (Trailer { label, snapshot }, ancestry) = decoded.map_err(|error| corrupt(&error.to_string()))?;
         let meta = snapshot_from_bytes(&snapshot).map_err(|error| match error {
             Unreadable::Damaged(why) | Unreadable::Failed(why) => corrupt(&why),
             Unreadable::Newer(why) => StorageError::NewerData { path: path.to_owned(), why },
         })?;
-        Ok((Self { path: path.to_owned(), label, snapshot: meta, id }, body))
+        Ok((Self { path: path.to_owned(), label, snapshot: meta, ancestry, id }, body))
     }
 
     /// Returns a reader for the snapshot body.

@@ -8,6 +8,7 @@ use std::{fmt, fs, io};
 use super::files::IoContext as _;
 use super::peer_stores::{self, PeerStores};
 use super::{StorageError, holds_a_store, older_copy, side_records};
+use crate::model::provenance::{REFUSED_FILE, SUPERSEDED_FILE};
 use crate::util::durable;
 use crate::util::text::absolute_shell_path;
 
@@ -30,8 +31,8 @@ pub(crate) enum Blocker {
 impl Blocker {
     pub(crate) const fn file_name(self) -> &'static str {
         match self {
-            Self::Superseded => "superseded",
-            Self::RefusedBy => "refused-by",
+            Self::Superseded => SUPERSEDED_FILE,
+            Self::RefusedBy => REFUSED_FILE,
             Self::Removed => "removed",
             Self::Halted => "halted",
             Self::Peers => peer_stores::FILE_NAME,

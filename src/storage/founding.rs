@@ -14,7 +14,7 @@ use super::files::{Files as _, IoContext, OsFiles};
 use super::fjall::{FjallOptions, FjallStorage};
 use super::node_dir::{is_empty_data_dir, remove_if_exists};
 use super::{Identity, Storage, StorageError, fence};
-use crate::model::provenance::Predecessor;
+use crate::model::lineage::{Ancestry, Predecessor};
 use crate::raft::{Entry, Epoch, HardState, Index, Persist, PersistSnapshot, SnapshotMeta, SyncPoint};
 use crate::util::durable;
 
@@ -24,7 +24,7 @@ pub(super) const STAGING_DIR: &str = "founding.tmp";
 /// from that node. A crash may leave it behind.
 const COPY_DIR: &str = "survivor.tmp";
 /// The files and directories of a new node, in the order in which they are moved into place.
-const PARTS: [&str; 6] = ["snap", "db", "mark", ORIGIN_FILE, Predecessor::FILE, "fence"];
+const PARTS: [&str; 7] = ["snap", "db", "mark", ORIGIN_FILE, Predecessor::FILE, Ancestry::FILE, "fence"];
 /// The name of the file that records [`InitialState::origin`].
 const ORIGIN_FILE: &str = "origin";
 /// The approximate size of each batch of entries.
@@ -35,7 +35,7 @@ pub(crate) struct InitialState {
     /// Identifies where the state came from, so that rerunning a restore or recovery can recognize
     /// a directory that it already created.
     pub origin: String,
-    pub predecessor: Predecessor,
+    pub ancestry: Ancestry,
     /// The initial term and vote. The term must be at least that of every entry, and the vote must
     /// be empty.
     pub hard_state: HardState,
@@ -95,6 +95,10 @@ pub(crate) fn create_node_dir(
     for part in PARTS {
         let from = staging.join(part);
         let to = path.join(part);
+        // A cluster that has yet to elect a leader names no predecessor.
+        if part == Predecessor::FILE && !from.exists() {
+            continue;
+        }
         fs::rename(&from, &to).context("renaming", &from)?;
         durable::sync_dir(path).context("syncing", path)?;
     }
@@ -147,13 +151,17 @@ fn write_initial_state(
     store.load()?;
     durable::create(&staging.join(ORIGIN_FILE), durable::PRIVATE, initial.origin.as_bytes())
         .context("writing", staging)?;
-    write_predecessor(staging, initial.predecessor)?;
+    write_ancestry(staging, &initial.ancestry)?;
     fill(&mut store, initial, staging)
 }
 
-pub(crate) fn write_predecessor(dir: &Path, predecessor: Predecessor) -> Result<(), StorageError> {
-    let path = dir.join(Predecessor::FILE);
-    durable::replace(&path, durable::PRIVATE, predecessor.to_string().as_bytes()).context("writing", &path)
+pub(crate) fn write_ancestry(dir: &Path, ancestry: &Ancestry) -> Result<(), StorageError> {
+    for (name, text) in ancestry.files() {
+        let Some(text) = text else { continue };
+        let path = dir.join(name);
+        durable::replace(&path, durable::PRIVATE, text.as_bytes()).context("writing", &path)?;
+    }
+    Ok(())
 }
 
 /// Writes the initial state to a store that has been loaded. `path` is for error messages.

@@ -164,7 +164,7 @@ impl PeerStores {
     /// Returns the text of a small file in the same directory, or `None` if it does not exist. A file
     /// that cannot be read is empty, because its existence may be what matters.
     pub(crate) fn read_file(&self, name: &str) -> Option<String> {
-        let mut bytes = vec![0; 4 << 10];
+        let mut bytes = vec![0; FILE_BYTES_MAX];
         let length = match self.files.open(&self.path.with_file_name(name)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
             opened => opened.and_then(|file| read_full(file.as_ref(), 0, &mut bytes)).unwrap_or(0),

@@ -152,6 +152,11 @@ impl ClusterClock {
         Self { state: Arc::clone(&self.state), drift, is_frozen: Arc::default(), idle_second: Arc::default() }
     }
 
+    /// Whether this clock follows tokio's, which jumps ahead in a test whenever all tasks wait.
+    pub(crate) fn is_virtual(&self) -> bool {
+        matches!(self.state.borrow().since, Moment::Tokio(_))
+    }
+
     /// Returns this clock's speed relative to cluster time.
     pub(crate) fn rate(&self) -> ClockRate {
         self.drift.borrow().rate
@@ -209,12 +214,12 @@ impl ClusterClock {
     }
 
     /// Stops the clock, if it is running.
-    pub(crate) fn stop(&self) {
+    pub fn stop(&self) {
         self.update(|state| state.is_stopped = true);
     }
 
     /// Restarts the clock from the time at which it stopped.
-    pub(crate) fn resume(&self) {
+    pub fn resume(&self) {
         self.update(|state| state.is_stopped = false);
     }
 

@@ -6,10 +6,8 @@
 //! injection. Addresses are left out, because one node may list a member as `localhost` and another
 //! as `127.0.0.1`. A program that starts all members itself uses a random id instead.
 
-use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::model::provenance::Predecessor;
 use crate::raft::Configuration;
 
 /// Derives a cluster id from the bootstrap settings that all members share.
@@ -27,30 +25,6 @@ pub(crate) fn derive(name: &str, members: &Configuration, chaos: bool) -> u128 {
 pub(crate) fn successor(id: u128, origin: u128) -> u128 {
     let rest = xxh3_64(&[id.to_le_bytes(), origin.to_le_bytes()].concat());
     id >> 64 << 64 | u128::from(rest & !1) | id & 1
-}
-
-/// A cluster, and the one from which it was restored or recovered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lineage {
-    pub cluster: u128,
-    pub predecessor: Option<Predecessor>,
-}
-
-impl Lineage {
-    /// Whether this cluster has replaced `other`.
-    ///
-    /// A backup names only the cluster that it was taken from, which may have been replaced itself,
-    /// or have had a predecessor. Among such relatives, which share a name, the latest one counts.
-    pub(crate) fn succeeds(self, other: Self) -> bool {
-        let Some(ours) = self.predecessor else { return false };
-        let is_later = other.predecessor.is_none_or(|theirs| theirs.replaced_at_us < ours.replaced_at_us);
-        let shares_name = self.names().any(|name| other.names().any(|theirs| theirs == name));
-        self.cluster != other.cluster && shares_name && is_later
-    }
-
-    fn names(self) -> impl Iterator<Item = u128> {
-        std::iter::once(self.cluster).chain(self.predecessor.map(|it| it.cluster)).map(|id| id >> 64)
-    }
 }
 
 /// Returns `id` with its name hash replaced by the hash of `name`.
@@ -84,25 +58,6 @@ pub(crate) const fn difference(one: u128, other: u128) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn each_restored_cluster_succeeds_its_earlier_relatives_and_no_other() {
-        let founded = |name| Lineage { cluster: derive(name, &Configuration::first(3), false), predecessor: None };
-        let restored = |from: Lineage, name, replaced_at_us| Lineage {
-            cluster: successor(with_name(from.cluster, name), u128::from(replaced_at_us)),
-            predecessor: Some(Predecessor { cluster: from.cluster, replaced_at_us }),
-        };
-        let first = founded("prod");
-        let second = restored(first, "prod", 20);
-        let family = [first, second, restored(second, "prod", 30), restored(first, "renamed", 40)];
-        let strangers = [founded("other"), restored(founded("other"), "other", 25)];
-        for (position, one) in family.into_iter().enumerate() {
-            for (other_position, other) in family.into_iter().enumerate() {
-                assert_eq!(one.succeeds(other), position > other_position, "{position} and {other_position}");
-            }
-            assert!(strangers.iter().all(|stranger| !one.succeeds(*stranger) && !stranger.succeeds(one)));
-        }
-    }
 
     #[test]
     fn cluster_id_mismatch_message_names_the_cli_flag_that_differs() {

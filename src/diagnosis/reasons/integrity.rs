@@ -1,23 +1,18 @@
 //! Detects members that hold different data or serve a second cluster. These problems take priority
 //! over all other advice.
 
-use std::collections::BTreeSet;
-
 use super::next_step::NextStep;
 use crate::diagnosis::evidence::Evidence;
 use crate::model::{AlarmKind, Cause, ClusterView, NodeView, Repair};
-use crate::raft::{Index, NodeId, Term, format_node_ids};
+use crate::raft::{Index, NodeId, format_node_ids};
 
 /// Which cluster has more nodes says nothing about which has the data, so this names neither.
 pub(in crate::diagnosis) const SPLIT_STEP: &str = "if an endpoint is listed by mistake, take it out of --endpoints. Otherwise a server was bootstrapped, restored or \
-     forced into a cluster of its own: decide which cluster has the right data, and stop the servers of the others. Move \
-     their data directories aside, and join them to that cluster";
+     forced into a cluster of its own: decide which cluster has the right data; writes that only the others have go \
+     out of service. Then stop the servers of the others, move their data directories aside, and join them to that cluster";
 
 const REPLACED_STEP: &str = "if the cluster was restored or recovered, quit and attach again, and restart its clients. \
     Otherwise find out which cluster has your data before you stop any node";
-
-const REJOIN: &str = "keep their data directories. A host returns with its directory from the newer cluster, with the \
-    same restore if that lists it as a member, or else under a new id";
 
 impl Evidence<'_> {
     pub(crate) fn lockout_step(&self) -> Option<NextStep> {
@@ -64,74 +59,11 @@ impl Evidence<'_> {
         self.superseded_step().or_else(second_cluster).or_else(|| self.data_step())
     }
 
-    /// Returns the advice while members have given way to a successor of the session's cluster.
-    pub(crate) fn superseded_step(&self) -> Option<NextStep> {
-        let mut members = BTreeSet::new();
-        let mut successor = None;
-        for alarm in &self.view.alarms {
-            if let AlarmKind::Superseded { address } = &alarm.kind {
-                members.insert(alarm.node);
-                successor = Some(address);
-            }
-        }
-        let successor = successor?;
-        let members = format_node_ids(&members);
-        Some(NextStep::new(format!(
-            "if the newer cluster at {successor} is only a trial, delete the file `superseded` in the data directory \
-             of {members}, without a restart. Otherwise use that cluster: stop the old nodes {members}, and {REJOIN}"
-        )))
-    }
-
-    /// Returns the advice while nodes of the cluster that the session's has replaced still run.
-    pub(crate) fn predecessor_step(&self) -> Option<NextStep> {
-        let mut addresses = Vec::new();
-        for alarm in &self.view.alarms {
-            if let AlarmKind::Predecessor { address } = &alarm.kind {
-                addresses.push(address.as_str());
-            }
-        }
-        if addresses.is_empty() {
-            return None;
-        }
-        let addresses = addresses.join(", ");
-        Some(NextStep::new(format!(
-            "if this cluster is only a trial, delete the file `superseded` in the data directory of each old node, \
-             without a restart. Otherwise stop the old nodes at {addresses}, and {REJOIN}"
-        )))
-    }
-
-    /// Returns the advice while founders wait for others.
-    pub(crate) fn meeting_step(&self) -> Option<NextStep> {
-        let mut waiting = BTreeSet::new();
-        let mut awaited = BTreeSet::<NodeId>::new();
-        for alarm in &self.view.alarms {
-            if let AlarmKind::Meeting { absent } = &alarm.kind {
-                waiting.insert(alarm.node);
-                awaited.extend(absent);
-            }
-        }
-        if waiting.is_empty() {
-            return None;
-        }
-        let waiting = format_node_ids(&waiting);
-        // Starting over is only safe if no node that responds has ever taken part in anything.
-        if self.reporting().any(|node| node.term > Some(Term::ZERO)) {
-            return Some(NextStep::new(format!("check that {waiting} can reach the peer ports of the other members")));
-        }
-        let awaited = format_node_ids(&awaited);
-        Some(NextStep::new(format!(
-            "start {awaited}, and check that the founders reach each other's peer ports. If this cluster has run \
-             before, the data of {waiting} is missing: check the volumes and --data-dir. If it is new, and a founder is \
-             gone permanently, start over: stop {waiting}, move each data directory aside, and bootstrap again with that \
-             founder left out of --peers"
-        )))
-    }
-
     pub(crate) fn second_cluster_step(&self, node: &NodeView) -> Option<NextStep> {
         let id = node.id;
         if self.is_in_other_cluster(id) {
             let neutral = if self.reporting().next().is_none() { REPLACED_STEP } else { SPLIT_STEP };
-            return self.superseded_step().or_else(|| self.predecessor_step()).or_else(|| Some(NextStep::new(neutral)));
+            return self.relative_step().or_else(|| Some(NextStep::new(neutral)));
         }
         // Advise replacing the member only if there is a leader to do it. If a majority has lost
         // its data, the advice is to recover the cluster instead.

@@ -9,11 +9,13 @@ mod handovers;
 pub(super) mod integrity;
 mod leaderless;
 pub(super) mod links;
+mod meeting;
 pub(super) mod next_step;
 mod observations;
 pub(super) mod procedures;
 pub(super) mod reason;
 mod refusals;
+mod succession;
 pub(super) mod watch_time;
 
 use self::entries::apply_lag;

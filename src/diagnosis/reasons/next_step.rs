@@ -186,6 +186,9 @@ impl Evidence<'_> {
             Reason::NoLeader { not_reporting } if self.is_overdue() && !not_reporting.is_empty() => {
                 Some(self.unseen_members_step(not_reporting))
             }
+            Reason::Electing { silent, .. } if self.is_overdue() && self.are_unseen(silent) => {
+                Some(self.unseen_members_step(silent))
+            }
             Reason::NoLeaderUnexplained => Some(self.all_logs_step()),
             Reason::NoKnownPeers { .. } if let Some(step) = self.endpoint_step() => Some(step),
             Reason::NoKnownPeers { nodes } => Some(
@@ -423,6 +426,10 @@ impl Evidence<'_> {
         self.logs_step(format_node_ids(&ends)).after(&check)
     }
 
+    fn are_unseen(&self, members: &[NodeId]) -> bool {
+        !members.is_empty() && self.reporting().all(|node| !members.contains(&node.id))
+    }
+
     /// Returns advice for a cluster without a leader whose other members cannot be asked.
     fn unseen_members_step(&self, unseen: &[NodeId]) -> NextStep {
         let (hosts, are) = if unseen.len() == 1 { ("its host", "is") } else { ("their hosts", "are") };
@@ -496,10 +503,15 @@ impl Evidence<'_> {
             NodeProblem::Excluded { kind: AlarmKind::Superseded { .. }, .. } => self.superseded_step()?,
             NodeProblem::Excluded { kind: AlarmKind::Address, .. } => self.procedure(Repair::MoveMember, node)?,
             NodeProblem::Excluded { kind, by } => {
-                let suspects = if *kind == AlarmKind::Tls { "the certificate, the CA" } else { "the release" };
+                let (suspects, otherwise) = match kind {
+                    AlarmKind::Tls => ("the certificate, the CA", ""),
+                    _ => {
+                        ("the release", ". If it belongs to another cluster, ask again with its address in --endpoints")
+                    }
+                };
                 NextStep::new(format!(
                     "compare {suspects} and the settings of {node} with those of {}, and correct what the alarm or \
-                     the log of {node} names",
+                     the log of {node} names{otherwise}",
                     format_node_ids(by)
                 ))
             }

@@ -28,7 +28,7 @@ impl Evidence<'_> {
     /// its links count. Without one, the blame goes to the end that does not report to this console
     /// either, or else to the one with more refusals. In a tie, it goes to the higher ID, so that the
     /// link is named once.
-    fn accusers(&self, node: NodeId) -> Vec<NodeId> {
+    pub(super) fn accusers(&self, node: NodeId) -> Vec<NodeId> {
         let mut peers = self.refusing_peers(node);
         if let Some(leader) = self.leader() {
             peers.retain(|peer| *peer == leader.id);

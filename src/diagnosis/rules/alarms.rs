@@ -21,8 +21,8 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
             AlarmKind::Duplicate => (Kind::PeerAlarm, Some(duplicate_step(about))),
             AlarmKind::Meeting { .. } => (Kind::PeerAlarm, evidence.meeting_step()),
             AlarmKind::Superseded { .. } => (Kind::PeerAlarm, evidence.superseded_step()),
-            AlarmKind::Predecessor { ref address } => {
-                let step = evidence.predecessor_step().unwrap_or_else(|| NextStep::new(SPLIT_STEP));
+            AlarmKind::Predecessor { ref address } | AlarmKind::UnusedRestore { ref address } => {
+                let step = evidence.relative_step().unwrap_or_else(|| NextStep::new(SPLIT_STEP));
                 found.push(finding(alarm, Kind::Split, Subject::Endpoint(address.clone()), step));
                 continue;
             }
@@ -59,6 +59,7 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
             | AlarmKind::Diverged { .. }
             | AlarmKind::Reported(_)
             | AlarmKind::Signal { .. }
+            | AlarmKind::Succession { .. }
             | AlarmKind::Endpoint { .. } => continue,
         };
         let step = step.unwrap_or_else(|| evidence.logs_step(node).after("correct what the alarm names, or "));

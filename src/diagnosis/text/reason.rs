@@ -119,7 +119,7 @@ fn describe_exclusion(names: &str, kind: &AlarmKind, by: &[NodeId], is_singular:
         AlarmKind::Meeting { absent } => {
             format!("{names} {} to meet {}", if is_singular { "waits" } else { "wait" }, format_node_ids(absent))
         }
-        AlarmKind::Superseded { address } => format!("{names} gave way to the newer cluster at {address}"),
+        AlarmKind::Superseded { address } => format!("{names} gave way to a newer cluster that was found at {address}"),
         AlarmKind::Tls => format!("TLS fails between {names} and {}", format_node_ids(by)),
         AlarmKind::Address => format!("the leader cannot connect to the address of {names}"),
         _ => format!("{names} and {} reject each other's connections", format_node_ids(by)),

@@ -117,10 +117,13 @@ fn identity(welcome: &Welcome) -> MemberIdentity {
 fn member_state(state: &NodeState) -> MemberState {
     let alarms = state.alarms.iter().enumerate().map(|(index, alarm)| {
         let (mut kind, about) = state.alarm_kind(index);
+        // Only a console raises these, so their texts are not checked here.
+        if kind.is_about_relative() {
+            kind = AlarmKind::Other;
+        }
         if let AlarmKind::Halted { reason: text }
         | AlarmKind::Violation { evidence: text }
-        | AlarmKind::Superseded { address: text }
-        | AlarmKind::Predecessor { address: text } = &mut kind
+        | AlarmKind::Superseded { address: text } = &mut kind
         {
             validate::sanitize_message(text);
         }

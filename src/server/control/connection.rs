@@ -398,11 +398,20 @@ impl ConnectionTask {
         writer.set_max_bytes(FRAME_BYTES_MAX);
         let mut welcome = match self.round_trip(reader.next()).await??.ok_or_else(closed)? {
             Admission::Unused => return Err(ConnectError::refused(Rejection::Version.to_string())),
+            Admission::Welcome10(welcome, provenance) => Welcome { provenance: provenance.into(), ..*welcome },
             Admission::Welcome(welcome, provenance) => Welcome { provenance, ..*welcome },
             Admission::Refused(refusal) => return Err(self.refused(refusal)),
         };
         validate::welcome(&mut welcome)?;
         Ok(Established { reader, writer, welcome: Arc::new(welcome) })
+    }
+
+    fn replace_provenance(&mut self, mut provenance: Provenance) {
+        let Some(earlier) = self.snapshot.borrow().welcome.clone() else { return };
+        validate::provenance(&mut provenance);
+        let welcome = Arc::new(Welcome { provenance, ..(*earlier).clone() });
+        self.recognize(&welcome);
+        self.snapshot.send_modify(|snapshot| snapshot.welcome = Some(welcome));
     }
 
     /// Compares the node's cluster with the one that has answered first.
@@ -641,12 +650,8 @@ impl ConnectionTask {
                     let _ = pending.outgoing.reply_tx.send(Ok(reply));
                 }
             }
-            FromNode::Provenance(provenance) => {
-                let Some(earlier) = self.snapshot.borrow().welcome.clone() else { return Ok(false) };
-                let welcome = Arc::new(Welcome { provenance, ..(*earlier).clone() });
-                self.recognize(&welcome);
-                self.snapshot.send_modify(|snapshot| snapshot.welcome = Some(welcome));
-            }
+            FromNode::Provenance10(provenance) => self.replace_provenance(provenance.into()),
+            FromNode::Provenance(provenance) => self.replace_provenance(provenance),
             FromNode::Alive { .. } | FromNode::Unused => {}
         }
         Ok(false)

@@ -9,8 +9,9 @@
 //! The two sides use the highest version that both support.
 //!
 //! A `Provenance` comes with the `Welcome`, and before a state if it has changed. It has the store
-//! ids that the node knows, and its cluster's predecessor. Two nodes are of different clusters if
-//! their store ids differ and none is shared.
+//! ids that the node knows, its cluster's ancestry, and the successor to which it has given way.
+//! Version 10 has only the predecessor in place of the last two. Two nodes are of different clusters
+//! if their store ids differ and none is shared.
 //!
 //! The reason for a failed request travels as text. Some sentences are part of the protocol,
 //! because clients decide from them whether to retry; `model/client_outcome.rs` lists and decodes

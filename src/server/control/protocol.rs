@@ -23,6 +23,7 @@
 //! may carry a precondition on the node's epoch, term and role. If the precondition no longer
 //! holds, the request is refused with a description of the current state.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -32,6 +33,7 @@ use crate::model::LogEntry;
 use crate::model::cluster_view::LinkState;
 use crate::model::event::ClusterEvent;
 pub use crate::model::exchange::{BackupPart, ControlReply, Fault, FaultView, Member, Precondition, SubscriptionLevel};
+use crate::model::lineage::{Ancestry, Predecessor};
 use crate::model::native_report::{Delays, NativeReport, NodeEnvironment, RunState};
 use crate::model::operation::Access;
 pub use crate::model::operation::ReadLevel;
@@ -46,7 +48,7 @@ use crate::transport::alarm::{AlarmKind, Problem};
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
 
 /// The oldest and newest supported protocol versions. The oldest is that of the last release.
-pub const VERSIONS: (u16, u16) = (10, 10);
+pub const VERSIONS: (u16, u16) = (10, 11);
 
 /// The maximum size of a handshake frame in either direction.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -177,7 +179,38 @@ pub enum Admission {
     /// Never sent. It keeps the positions of the other variants.
     Unused,
     Refused(Rejection),
+    Welcome10(Box<Welcome>, Provenance10),
     Welcome(Box<Welcome>, Provenance),
+}
+
+impl Admission {
+    pub(crate) fn welcome(version: u16, welcome: Welcome) -> Self {
+        let provenance = welcome.provenance.clone();
+        match version {
+            10 => Self::Welcome10(Box::new(welcome), provenance.into()),
+            _ => Self::Welcome(Box::new(welcome), provenance),
+        }
+    }
+}
+
+/// A [`Provenance`] in version 10 of the protocol.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Provenance10 {
+    stores: BTreeMap<NodeId, u128>,
+    predecessor: Option<Predecessor>,
+    is_superseded: bool,
+}
+
+impl From<Provenance> for Provenance10 {
+    fn from(Provenance { stores, ancestry, is_superseded, .. }: Provenance) -> Self {
+        Self { stores, predecessor: ancestry.predecessor(), is_superseded }
+    }
+}
+
+impl From<Provenance10> for Provenance {
+    fn from(Provenance10 { stores, predecessor, is_superseded }: Provenance10) -> Self {
+        Self { stores, ancestry: Ancestry::of(predecessor), is_superseded, succession: None }
+    }
 }
 
 /// A message from a console after the handshake.
@@ -314,6 +347,17 @@ pub enum FromNode {
         /// The fields that the encoding of `state` omits, in the same form as in [`Self::Change`].
         parts: Vec<(u8, Bytes)>,
     },
+    /// The same as the next variant, in version 10.
+    Provenance10(Provenance10),
     /// Replaces [`Welcome::provenance`]. It precedes the next state.
     Provenance(Provenance),
+}
+
+impl FromNode {
+    pub(crate) fn provenance(version: u16, provenance: Provenance) -> Self {
+        match version {
+            10 => Self::Provenance10(provenance.into()),
+            _ => Self::Provenance(provenance),
+        }
+    }
 }

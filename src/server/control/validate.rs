@@ -9,6 +9,7 @@ use crate::model::LogEntry;
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::event::{ClusterEvent, ClusterEventKind};
 use crate::model::native_report::{NativeReport, RunState};
+use crate::model::provenance::Provenance;
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::EventKind;
 use crate::util::text::{Untrusted, is_safe};
@@ -64,7 +65,15 @@ pub(crate) fn welcome(welcome: &mut Welcome) -> Result<(), ListTooLong> {
     sanitize(&mut welcome.name, NAME_CELLS);
     sanitize(&mut welcome.program, NAME_CELLS);
     sanitize(&mut welcome.machine, NAME_CELLS);
+    provenance(&mut welcome.provenance);
     members(&mut welcome.members)
+}
+
+pub(crate) fn provenance(provenance: &mut Provenance) {
+    if let Some(succession) = &mut provenance.succession {
+        sanitize_message(&mut succession.sighting.address);
+        sanitize_message(&mut succession.data_dir);
+    }
 }
 
 pub(crate) fn node_state(state: &mut NodeState) -> Result<(), ListTooLong> {

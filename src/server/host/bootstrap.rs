@@ -4,6 +4,7 @@
 //! membership from the replicated log. Nothing is written into the data directory until the cluster
 //! ID is known.
 
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -58,26 +59,55 @@ pub(super) async fn resolve_cluster(
 async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, config: &NodeConfig) -> Result<u128, HostError> {
     let began = Instant::now();
     loop {
+        let ask = async |address| (address, request_cluster_id(net, tls, config.id, &config.listen, address).await);
+        let mut requests: FuturesUnordered<_> = config.join.iter().map(|address| ask(address.as_str())).collect();
+        let mut clusters = BTreeMap::<u128, Vec<&str>>::new();
         let mut failures = Vec::new();
-        for address in &config.join {
-            match request_cluster_id(net, tls, config.id, &config.listen, address).await {
-                Ok(cluster) if config.chaos && !cluster_id::allows_faults(cluster) => {
-                    return Err(HostError::NoChaos { path: config.data_dir.clone() });
-                }
-                Ok(cluster) if cluster_id::has_name(cluster, &config.cluster) => return Ok(cluster),
-                Ok(_) => {
-                    let reason = format!("the node at {address} does not belong to cluster {}", config.cluster);
-                    return Err(HostError::Members(format!("{reason}: check --join and --cluster")));
+
+        // The first answer is not enough, since a trial restore may run at one of the addresses.
+        while let Some((address, answer)) = requests.next().await {
+            match answer {
+                Ok(cluster) => {
+                    let addresses = clusters.entry(cluster).or_default();
+                    addresses.push(address);
+                    if 2 * addresses.len() > config.join.len() {
+                        return check_cluster(config, cluster, address);
+                    }
                 }
                 Err(ClusterIdError::Refused(reason)) => return Err(HostError::Members(reason)),
                 Err(ClusterIdError::NoAnswer(reason)) => failures.push(reason),
             }
         }
+
+        if clusters.len() > 1 {
+            let sides: Vec<_> = clusters.values().map(|addresses| addresses.join(", ")).collect();
+            return Err(HostError::Members(format!(
+                "different clusters answer at {}: list only members of the one to join in --join or --peers",
+                sides.join(" and at ")
+            )));
+        }
+        if let Some((cluster, addresses)) = clusters.first_key_value() {
+            return check_cluster(config, *cluster, addresses[0]);
+        }
+
         if began.elapsed() >= JOIN_TIMEOUT {
+            failures.sort();
             return Err(HostError::JoinUnreachable { reason: failures.join("; ") });
         }
         sleep(JOIN_RETRY_INTERVAL).await;
     }
+}
+
+/// Returns the ID that the node at `address` gave, if it fits this node's settings.
+fn check_cluster(config: &NodeConfig, cluster: u128, address: &str) -> Result<u128, HostError> {
+    if config.chaos && !cluster_id::allows_faults(cluster) {
+        return Err(HostError::NoChaos { path: config.data_dir.clone() });
+    }
+    if !cluster_id::has_name(cluster, &config.cluster) {
+        let reason = format!("the node at {address} does not belong to cluster {}", config.cluster);
+        return Err(HostError::Members(format!("{reason}: check --join and --cluster")));
+    }
+    Ok(cluster)
 }
 
 /// Fails if a reachable member shows that this node has been part of `cluster` before.

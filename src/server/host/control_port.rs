@@ -63,7 +63,7 @@ impl ControlPort {
             id: config.id,
             commands: (config.machine)().commands(),
             members: config.peers.iter().map(|(id, address)| (*id, address.clone())).collect(),
-            clock: ClusterClock::new(config.pace.cluster, config.pace.real),
+            clock: config.clock.clone().unwrap_or_else(|| ClusterClock::new(config.pace.cluster, config.pace.real)),
             timing: Timing::from_options(options),
             disk: FaultHandle::new(config.seed ^ config.id.0),
             crashes: crash_tx,

@@ -43,7 +43,8 @@ pub(crate) enum HostError {
     /// The data directory is empty, but the cluster has run before.
     #[error(
         "{path} is empty, but {by} shows that this cluster was founded before. If the data of {node} is lost, start this node \
-             with a new id and run `member replace`; otherwise check --data-dir and --peers"
+             with a new id and run `member replace`; otherwise check --data-dir and --peers. If the cluster is new and \
+             has never had a leader, stop all founders, move all their data directories aside, and start them again"
     )]
     DataLost { path: PathBuf, node: NodeId, by: NodeId },
     /// The node could not reach any member of the cluster that it is trying to join.

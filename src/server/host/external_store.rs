@@ -98,7 +98,7 @@ pub(super) fn create(
     }
     initial.snapshot.take_if(|_| found.snapshot.is_some());
     initial.entries.drain(..found.entries.len());
-    let predecessor = initial.predecessor;
+    let ancestry = initial.ancestry.clone();
     founding::fill(&mut store, initial, data_dir)?;
     store.idle()?;
     durable::create_dir_all(data_dir).map_err(|source| StorageError::Io {
@@ -107,5 +107,5 @@ pub(super) fn create(
         source,
     })?;
     write(data_dir, &record)?;
-    founding::write_predecessor(data_dir, predecessor)
+    founding::write_ancestry(data_dir, &ancestry)
 }

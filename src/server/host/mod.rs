@@ -39,7 +39,8 @@ use super::control::leases::SavedLeases;
 use super::control::live_tokens::{LiveTokens, TokenFileWatcher};
 use super::control::port::{ControlServer, EventBus};
 use crate::model::{ClusterEventKind, RunState};
-use crate::node::driver::{self, Observed, Stop};
+use crate::node::ClientOutcome;
+use crate::node::driver::{self, ClientRequest, Observed, Stop};
 pub use crate::node::driver::{Ended, HaltReason};
 use crate::raft::{Options, Remembered, Term};
 use crate::storage::faulty::Faulty;
@@ -79,6 +80,9 @@ const HALT_GRACE: Duration = Duration::from_millis(400);
 
 /// The real time between two rounds of [`run_maintenance`].
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The delay before a cluster without a leader tries again to prove that it runs.
+const PROOF_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The capacity of the queue of events from the node's driver.
 const EVENT_QUEUE_CAPACITY: usize = 8_192;
@@ -215,7 +219,7 @@ fn driver_spec(
             // The transport needs the member list before the node connects, and announces the
             // configuration's log index in its handshakes.
             membership.apply_configuration(&configuration);
-            // A node that has a term has met the others, even if release 0.7.0 has left the file in place.
+            // A node that has a term has met the others, even if it could not delete the file.
             if recovered.hard_state.current_term > Term::ZERO {
                 known.write_file(MEETING_FILE, None)?;
             } else if known.incarnations().is_empty() && configuration.members().len() > 1 {
@@ -238,7 +242,7 @@ fn driver_spec(
         } else {
             crate::node::TAIL_ENTRIES
         }),
-        idle_timer: Timer::system(),
+        idle_timer: if node.spec.clock.is_virtual() { Timer::default() } else { Timer::system() },
         connect: Box::new(move |epoch, store| network.attach(epoch, store)),
         disk_faults: node.spec.disk.clone(),
         observer,
@@ -337,6 +341,7 @@ impl Host {
         node.emit(ClusterEventKind::RunState { node: id, run_state: RunState::Running });
         node.emit_store_notes();
         let mut maintenance = std::pin::pin!(run_maintenance(&node, &peers, addresses));
+        let mut proofs = std::pin::pin!(outlive_successors(&node, &peers));
         let mut last_index = None;
         let mut delay_meter = std::pin::pin!(node.delays.run());
         let mut lease_shortening = std::pin::pin!(lease.shorten());
@@ -370,6 +375,7 @@ impl Host {
                     }
                 }
                 never = &mut maintenance => match never {},
+                never = &mut proofs => match never {},
                 never = &mut delay_meter => match never {},
                 never = &mut lease_shortening => match never {},
             }
@@ -416,6 +422,20 @@ async fn run_maintenance(node: &HostedNode, peers: &Peers, mut addresses: Addres
             Ok(()) => Duration::from_micros(IDLE_SECOND_TIMEOUT_US),
             Err(_) => MAINTENANCE_INTERVAL,
         };
+    }
+}
+
+/// Proves that the cluster runs, whenever a member has found a successor of it.
+async fn outlive_successors(node: &HostedNode, peers: &Peers) -> Infallible {
+    loop {
+        let successors = peers.unproven_successors().await;
+
+        // A barrier passes once a majority has answered heartbeats that were sent after it began.
+        if let Ok(ClientOutcome::Value { .. }) = node.request(ClientRequest::Barrier).await {
+            peers.outlive(successors);
+        } else {
+            tokio::time::sleep(PROOF_RETRY_INTERVAL).await;
+        }
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Either source becomes the data directory of a node that has never been started. The new cluster
 //! has a new ID, so its nodes and any remaining old nodes reject each other. Nodes restored from
-//! the same backup with the same members derive the same ID, so they form one cluster. Each names
-//! the old cluster as its predecessor, which keeps old members that find it from serving.
+//! the same backup with the same members derive the same ID, so they form one cluster. Each records
+//! its ancestry, which keeps old members that find it from serving (`transport/tcp/standing/mod.rs`).
 //!
 //! A survivor cannot know which entries at the end of its log were committed. It keeps all of them,
 //! so that it loses no acknowledged write that it has, and then appends a configuration entry that
@@ -13,12 +13,11 @@
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 
 use super::{HaltReason, HostError, external_store, preflight};
-use crate::model::provenance::Predecessor;
+use crate::model::lineage::{Ancestry, Lineage};
 use crate::raft::{Configuration, Entry, EntryKind, HardState, LogPosition, NodeId, SnapshotMeta};
 use crate::server::StorageFactory;
 pub use crate::storage::backup::Backup;
@@ -30,6 +29,7 @@ use crate::storage::side_records;
 use crate::storage::snapshots::is_snapshot_file;
 use crate::storage::{DirectoryLock, Identity, Loaded, Storage, StorageError, holds_a_store, lock_for_reading};
 use crate::transport::cluster_id;
+use crate::transport::tcp::successors::{self, Successors};
 use crate::util::units::counted;
 use crate::util::{codec, random};
 
@@ -85,18 +85,36 @@ pub(crate) fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), H
         return Ok(());
     }
     check_free(data_dir)?;
+
+    let source = Lineage { cluster: backup.label.cluster, ancestry: backup.ancestry.clone() };
+    let is_copy_for_drills = *chaos && *name != backup.label.name;
+    let ancestry = Ancestry {
+        created_at_us: now_but_after(backup.label.taken_at_s.saturating_mul(1_000_000)),
+        ancestors: if is_copy_for_drills { Vec::new() } else { source.as_ancestors(backup.snapshot.last) },
+        has_had_leader: members.voters().len() == 1,
+    };
+
     let covers = SnapshotMeta { configuration: members, ..backup.snapshot.clone() };
     let hard_state = HardState { current_term: covers.last.term, voted_for: None };
     let body: Box<dyn Read + Send> = Box::new(backup.body()?);
-    let predecessor = replaced_now(backup.label.cluster, backup.label.taken_at_s.saturating_mul(1_000_000));
-    let initial = InitialState { origin, predecessor, hard_state, snapshot: Some((covers, body)), entries: Vec::new() };
+    let initial = InitialState { origin, ancestry, hard_state, snapshot: Some((covers, body)), entries: Vec::new() };
     create(storage.as_ref(), data_dir, &identity, initial)
 }
 
-/// `last_seen_us` is a time at which the cluster existed, in case this machine's clock is behind.
-fn replaced_now(cluster: u128, last_seen_us: u64) -> Predecessor {
-    let now_us = UNIX_EPOCH.elapsed().unwrap_or_default().as_micros() as u64;
-    Predecessor { cluster, replaced_at_us: now_us.max(last_seen_us.saturating_add(1)) }
+/// Returns the time, but a later one than `past_us`, in case this machine's clock is behind.
+fn now_but_after(past_us: u64) -> u64 {
+    successors::unix_us().max(past_us.saturating_add(1))
+}
+
+fn read_text(data_dir: &Path, name: &str) -> Option<String> {
+    std::fs::read_to_string(data_dir.join(name)).ok()
+}
+
+/// Returns a warning if the node in the data directory has given way to a successor.
+pub(crate) fn succession_warning(data_dir: &Path) -> Option<String> {
+    let sighting = Successors::read(|name| read_text(data_dir, name)).sighting()?;
+    let address = sighting.address;
+    Some(format!("its cluster was restored or recovered as the one at {address}, whose writes it is missing"))
 }
 
 fn create(
@@ -274,6 +292,7 @@ impl Survivor {
         if super::was_removed(&self.from) {
             warnings.push("it was removed from its cluster, and is missing all later writes".to_owned());
         }
+        warnings.extend(succession_warning(&self.from));
         warnings
     }
 
@@ -304,9 +323,14 @@ impl Survivor {
         // A user's store cannot be deleted after an interrupted attempt, so the next must arrive at the same ID.
         let unique = if storage.is_some() { store ^ entry.chain.0 } else { random::id() };
         entries.push(entry);
-        let earlier =
-            Predecessor::parse(&std::fs::read_to_string(self.from.join(Predecessor::FILE)).unwrap_or_default());
-        let predecessor = replaced_now(identity.cluster, earlier.map_or(0, |earlier| earlier.replaced_at_us));
+
+        // The new cluster comes after every one that the survivor has met.
+        let read = |name: &str| read_text(&self.from, name);
+        let source = Lineage { cluster: identity.cluster, ancestry: Ancestry::read(read) };
+        let latest_us = source.ancestry.created_at_us.max(Successors::read(read).latest_us());
+        let ancestors = source.as_ancestors(last);
+        let ancestry = Ancestry { created_at_us: now_but_after(latest_us), ancestors, has_had_leader: true };
+
         let identity = Identity {
             cluster: cluster_id::successor(renamed(identity.cluster, name), unique),
             node: id,
@@ -314,7 +338,7 @@ impl Survivor {
         };
         let snapshot = snapshot.map(|snapshot| (snapshot.meta, snapshot.body));
         let hard_state = HardState { current_term: term, voted_for: None };
-        let initial = InitialState { origin: origin(&self.from, name), predecessor, hard_state, snapshot, entries };
+        let initial = InitialState { origin: origin(&self.from, name), ancestry, hard_state, snapshot, entries };
         create(storage, &self.to, &identity, initial)
     }
 }

@@ -23,6 +23,7 @@ use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::WAITING_EPOCH;
 use crate::model::provenance::Provenance;
 use crate::model::request::Nudge;
+use crate::model::succession::{Sighting, Succession};
 use crate::model::{
     ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, NativeReport, NodeEnvironment, PeerTraffic,
     RefusalCode, Refused, RunState, STALLED, SentMessage, Traffic, journal, narrate,
@@ -46,6 +47,7 @@ use crate::transport::renewal::Renewal;
 use crate::transport::tcp::{PeerView, Peers};
 use crate::util::mutants::mutant;
 use crate::util::sync::lock;
+use crate::util::text::absolute_shell_path;
 use crate::util::time::ClusterDuration;
 use crate::util::units::duration;
 
@@ -102,6 +104,11 @@ pub(crate) trait Network: Send + Sync {
 
     fn provenance(&self) -> Provenance {
         Provenance::default()
+    }
+
+    /// Returns the successor to which this node has given way.
+    fn superseded_by(&self) -> Option<Sighting> {
+        None
     }
 
     /// Returns the peers whose connections are closed, if the network has connections.
@@ -173,6 +180,10 @@ impl Network for Peers {
 
     fn provenance(&self) -> Provenance {
         Self::provenance(self)
+    }
+
+    fn superseded_by(&self) -> Option<Sighting> {
+        Self::superseded_by(self)
     }
 
     fn settings_agree(&self) -> bool {
@@ -327,6 +338,12 @@ impl HostedNode {
     /// Returns the reason why this node must not serve reads, if there is one.
     pub(crate) fn exclusion(&self) -> Option<Problem> {
         self.network.get()?.exclusion()
+    }
+
+    fn succession(&self) -> Option<Succession> {
+        let sighting = self.network.get()?.superseded_by()?;
+        let data_dir = absolute_shell_path(self.spec.data_dir.as_ref()?);
+        Some(Succession { sighting, last: self.report()?.status.last, data_dir })
     }
 
     /// Returns the safety violation that halted the node, if any. A panic does not count as one.
@@ -640,7 +657,8 @@ impl NodeService for HostedNode {
     }
 
     fn provenance(&self) -> Provenance {
-        self.network.get().map_or_default(|network| network.provenance())
+        let provenance = self.network.get().map_or_default(|network| network.provenance());
+        Provenance { succession: self.succession(), ..provenance }
     }
 
     fn submit(&self, command: Bytes, to: ReplyTo) {

@@ -4,6 +4,7 @@ use std::fs;
 use std::io::Read as _;
 use std::path::Path;
 
+use crate::model::lineage::{Ancestor, Ancestry};
 use crate::raft::{Configuration, Digest, HardState, LogPosition, NodeId, SnapshotMeta, Term};
 use crate::server::host::recovery::{Survivor, read_backup};
 use crate::storage::backup::{Backup, BackupLabel, BackupWriter};
@@ -49,7 +50,7 @@ fn covers() -> SnapshotMeta {
 fn write(path: &Path, replaces: bool) -> Result<Backup, StorageError> {
     let mut writer = BackupWriter::new(path)?;
     STATE.chunks(7).try_for_each(|some| writer.write(some))?;
-    writer.finish(label(), covers(), replaces)
+    writer.finish(label(), covers(), Ancestry::default(), replaces)
 }
 
 /// Backups are kept for years. If this test fails, add a new format version instead of updating the
@@ -62,6 +63,24 @@ fn backup_file_matches_golden_bytes_and_reads_back() {
     let hex = fs::read(&path).unwrap().iter().fold(String::new(), |hex, byte| hex + &format!("{byte:02x}"));
     assert_eq!(hex, GOLDEN);
     assert_eq!(Backup::open(&path).unwrap(), written);
+}
+
+fn ancestry() -> Ancestry {
+    let ancestor = Ancestor { cluster: 5, created_at_us: Some(6), last: Some(LogPosition::new(7, 2)) };
+    Ancestry { created_at_us: 9, ancestors: vec![ancestor], has_had_leader: true }
+}
+
+#[test]
+fn backup_of_a_restored_cluster_has_its_ancestry_in_format_2() {
+    let root = temp_root();
+    let path = root.path().join("a.backup");
+    let mut writer = BackupWriter::new(&path).unwrap();
+    writer.write(STATE).unwrap();
+    writer.finish(label(), covers(), ancestry(), false).unwrap();
+    let bytes = fs::read(&path).unwrap();
+    assert_eq!(bytes[8..16], [2, 0, 0, 0, 2, 0, 0, 0]);
+    assert!(bytes[..bytes.len() - 20].ends_with(&[9, 1, 5, 1, 6, 1, 7, 2, 1]));
+    assert_eq!(Backup::open(&path).unwrap().ancestry, ancestry());
 }
 
 #[test]
@@ -98,7 +117,7 @@ fn existing_file_is_replaced_only_by_complete_backup_with_overwrite() {
     // The backup is shorter than the size that the node announced.
     let mut cut = BackupWriter::new(&path).unwrap();
     cut.write(&STATE[1..]).unwrap();
-    assert!(matches!(cut.finish(label(), covers(), true), Err(StorageError::Corrupt { .. })));
+    assert!(matches!(cut.finish(label(), covers(), Ancestry::default(), true), Err(StorageError::Corrupt { .. })));
     assert_eq!(fs::read_dir(root.path()).unwrap().count(), 1, "no temporary file should remain");
     assert_eq!(fs::read(&path).unwrap(), b"mine");
     assert!(write(&path, true).is_ok());
@@ -106,7 +125,7 @@ fn existing_file_is_replaced_only_by_complete_backup_with_overwrite() {
 
 fn initial() -> InitialState {
     InitialState {
-        predecessor: crate::model::provenance::Predecessor { cluster: 1, replaced_at_us: 2 },
+        ancestry: ancestry(),
         origin: String::new(),
         hard_state: HardState { current_term: Term(3), voted_for: None },
         snapshot: Some((covers(), Box::new(STATE))),

@@ -119,7 +119,7 @@ impl Backups {
             program: identity.version.clone(),
             taken_at_s: spec.taken_at_s,
         };
-        Ok(file.finish(label, *covers, spec.overwrite)?)
+        Ok(file.finish(label, *covers, identity.provenance.ancestry.clone(), spec.overwrite)?)
     }
 }
 

@@ -151,6 +151,11 @@ impl Hub {
         }
         let is_ours = |node: &&nodes::Node| node.is_live() && given.contains(&node.address);
         let ours: Vec<_> = self.nodes.all().iter().filter(is_ours).map(|node| node.address.as_str()).collect();
+
+        // Old nodes that no longer serve must not keep clients from the cluster that has replaced them.
+        if 2 * ours.len() > given.len() && self.nodes.have_all_given_way(&foreign) {
+            return Ok(());
+        }
         Err(ClusterError::SeveralClusters { one: ours.join(", "), other: foreign.join(", ") })
     }
 }

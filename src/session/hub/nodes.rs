@@ -118,9 +118,18 @@ impl Node {
 /// What was last found at an address that belongs to another cluster.
 struct Foreign {
     alarm: Alarm,
+    /// What it knows about the session's cluster, if it has given way to that.
+    succession: Option<Alarm>,
     /// The ID of that cluster, unless it has the session's ID and stores.
     cluster: Option<u128>,
     checked_at: Instant,
+}
+
+impl Foreign {
+    /// Whether it is a node of a cluster that the session's has replaced, and no longer serves.
+    const fn has_given_way(&self) -> bool {
+        matches!(self.alarm.kind, AlarmKind::Predecessor { .. })
+    }
 }
 
 /// What the nodes have sent since the hub last asked.
@@ -464,8 +473,11 @@ impl Nodes {
                 node.is_live() && (node.snapshot.state.is_none() || !other_clusters::is_comparable(node));
             if let Some(alarm) = alarm {
                 let other = if cluster.has(&node.snapshot) { None } else { Cluster::of(node).map(|it| it.id) };
-                self.foreign
-                    .insert(self.open.remove(index).address, Foreign { alarm, cluster: other, checked_at: now });
+                let mut foreign = Foreign { alarm, succession: None, cluster: other, checked_at: now };
+                if foreign.has_given_way() {
+                    foreign.succession = other_clusters::succession_alarm(node, cluster);
+                }
+                self.foreign.insert(self.open.remove(index).address, foreign);
             } else if node.snapshot.connection != ConnectionState::Connecting && !is_unreported {
                 self.foreign.remove(&node.address);
             }
@@ -528,6 +540,11 @@ impl Nodes {
         addresses.iter().filter(|address| self.foreign.contains_key(*address)).cloned().collect()
     }
 
+    /// Whether the node at each of these foreign addresses has given way to the session's cluster.
+    pub(super) fn have_all_given_way(&self, addresses: &[String]) -> bool {
+        addresses.iter().all(|address| self.foreign.get(address).is_some_and(Foreign::has_given_way))
+    }
+
     /// Returns whether the first attempt to connect to any of `addresses` is still in progress.
     pub(super) fn is_connecting(&self, addresses: &[String]) -> bool {
         let is_connecting = |node: &Node| node.snapshot.connection == ConnectionState::Connecting;
@@ -537,7 +554,9 @@ impl Nodes {
     /// Returns alarms for the addresses that do not lead to a member of this cluster.
     pub(super) fn alarms(&self, engine: &EngineInfo) -> Vec<Alarm> {
         let mut alarms = Vec::new();
-        for (address, Foreign { alarm, .. }) in &self.foreign {
+        for (address, Foreign { alarm, succession, .. }) in &self.foreign {
+            alarms.extend(succession.clone());
+
             // Only external engines have member IDs that are unique across clusters. So match by ID
             // only if the member has a label, which marks it as external.
             let is_same_member = |member: &&Member| {
@@ -545,12 +564,16 @@ impl Nodes {
                     || (member.id == alarm.node && self.labels.contains_key(&member.id))
             };
             let member = self.members.values().find(is_same_member).filter(|member| self.live(member.id).is_none());
-            if member.is_none() || matches!(alarm.kind, AlarmKind::Predecessor { .. }) {
+            if member.is_none() || alarm.kind.is_about_relative() {
                 alarms.push(alarm.clone());
             }
             if let Some(member) = member {
                 alarms.push(Alarm::of_kind(member.id, AlarmKind::OtherCluster { is_member: true }, alarm.text.clone()));
             }
+        }
+        if let Some(cluster) = &self.cluster {
+            let live = self.open.iter().filter(|node| node.is_live());
+            alarms.extend(live.filter_map(|node| other_clusters::succession_alarm(node, cluster)));
         }
         let leader = self.leader().and_then(|id| self.live(id));
         alarms.extend(endpoints::alarms(&self.open, &self.listed, leader, engine));

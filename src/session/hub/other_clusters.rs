@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use super::nodes::Node;
+use crate::model::lineage::Lineage;
 use crate::model::provenance::Provenance;
 use crate::model::split::Claim;
 use crate::model::{Alarm, AlarmKind, Polling};
 use crate::raft::{NodeId, Role};
 use crate::session::member::{MemberSnapshot, MemberState};
-use crate::transport::cluster_id::{self, Lineage};
+use crate::transport::cluster_id;
 
 /// What identifies a cluster.
 #[derive(Clone)]
@@ -44,15 +45,19 @@ impl Cluster {
         }
     }
 
-    const fn lineage(&self) -> Lineage {
-        Lineage { cluster: self.id, predecessor: self.provenance.predecessor }
+    fn lineage(&self) -> Lineage {
+        Lineage { cluster: self.id, ancestry: self.provenance.ancestry.clone() }
     }
 }
 
 /// Returns two counts by which to rank the cluster of `node`: its connected nodes, and the members
-/// that `node` lists. No nodes count for a cluster that has given way to its successor.
+/// that `node` lists. No nodes count for a cluster that has given way to its successor, or for a
+/// restore that has had no leader.
 pub(super) fn support(node: &Node, all: &[Node]) -> (usize, usize) {
     let cluster = Cluster::of(node);
+    if cluster.as_ref().is_some_and(|cluster| cluster.provenance.ancestry.is_unused_restore()) {
+        return (0, node.members().count());
+    }
     let mut connected = 0;
     for other in all.iter().filter(|other| other.is_live()) {
         let Some(cluster) = &cluster else {
@@ -199,6 +204,20 @@ fn are_twins(one: &Node, other: &Node) -> bool {
     first.started_unix_ms != second.started_unix_ms && shorter_uptime > older_reading
 }
 
+/// Returns what a node that has given way knows about its successor, which may be the session's cluster.
+pub(super) fn succession_alarm(node: &Node, ours: &Cluster) -> Option<Alarm> {
+    let id = node.id()?;
+    let mut facts = Box::new(node.snapshot.identity.as_ref()?.provenance.succession.clone()?);
+    let is_member = ours.has(&node.snapshot);
+    let text = if is_member {
+        format!("{id} has given way, and {}", facts.sighting)
+    } else {
+        facts.sighting.shared = ours.lineage().last_shared_with(&Cluster::of(node)?.lineage());
+        format!("the log of the old node at {} ends with entry {}", node.address, facts.last)
+    };
+    Some(Alarm::of_kind(id, AlarmKind::Succession { facts, is_member }, text))
+}
+
 /// Returns an alarm if the node belongs to a different cluster.
 pub(super) fn alarm(node: &Node, all: &[Node], witnesses: &Witnesses, ours: &Cluster) -> Option<Alarm> {
     let id = node.id()?;
@@ -206,10 +225,15 @@ pub(super) fn alarm(node: &Node, all: &[Node], witnesses: &Witnesses, ours: &Clu
     let name = &ours.name;
     let theirs = Cluster::of(node)?;
     let is_ours = ours.has(&node.snapshot);
-    let is_predecessor = ours.lineage().succeeds(theirs.lineage());
+    let is_predecessor = ours.lineage().succeeds(&theirs.lineage());
     if is_predecessor && is_superseded(node) {
         let text = format!("{address} is {id} of the cluster that this one has replaced; it neither votes nor serves");
         return Some(Alarm::of_kind(id, AlarmKind::Predecessor { address: address.clone() }, text));
+    }
+    if theirs.id != ours.id && theirs.provenance.ancestry.is_unused_restore() {
+        let text =
+            format!("{address} is {id} of another cluster, which was restored from a backup and has had no leader");
+        return Some(Alarm::of_kind(id, AlarmKind::UnusedRestore { address: address.clone() }, text));
     }
     let mut earlier = all.iter().take_while(|other| other.address != *address);
     let text = if let Some(twin) = earlier.find(|other| is_ours && are_twins(other, node)) {
@@ -228,7 +252,7 @@ pub(super) fn alarm(node: &Node, all: &[Node], witnesses: &Witnesses, ours: &Clu
             "the two were bootstrapped or restored separately"
         } else if is_predecessor {
             "this one was restored or recovered later"
-        } else if theirs.lineage().succeeds(ours.lineage()) {
+        } else if theirs.lineage().succeeds(&ours.lineage()) {
             "that one was restored or recovered later"
         } else {
             cluster_id::difference(ours.id, theirs.id)

@@ -102,6 +102,9 @@ async fn accept_handshake(
                 return Err(PeerRefusal::StartedBefore);
             }
         } else if theirs.is_cluster_id_request() {
+            if !shared.standing.state().may_recruit() {
+                return Err(PeerRefusal::NotRecruiting);
+            }
             if !shared.roster.is_id_available(theirs.from) {
                 return Err(PeerRefusal::Store);
             }
@@ -119,9 +122,10 @@ async fn accept_handshake(
         shared.identify(&peer, &theirs, &host).await
     };
     let echo = NonceProof::Echo(ours.nonce);
-    let accepted = handshake::accept(&mut reader, &mut writer, ours, check, identify).await;
+    let ancestry = shared.standing.state().ancestry.clone();
+    let accepted = handshake::accept(&mut reader, &mut writer, ours, &ancestry, check, identify).await;
     match &accepted {
-        Ok(negotiated) => shared.on_accepted_by(&negotiated.peer),
+        Ok(negotiated) => shared.on_accepted_by(negotiated),
         Err((HandshakeError::RefusedThere(refusal), Some(peer))) if refusal.is_about_store() => {
             // Act on the peer's refusal only if it is not a replay of an old one. TLS rules out
             // replays. Without TLS, the peer must echo our nonce.
@@ -206,6 +210,10 @@ async fn read_frames(
             }
             Ok(Some(PeerFrame::Condition(condition))) => {
                 local.conditions.send_if_modified(|all| all.insert(peer.id, condition) != Some(condition));
+                continue;
+            }
+            Ok(Some(PeerFrame::Standing(report))) => {
+                shared.standing.update(|state| state.learn_from(report));
                 continue;
             }
             Ok(None) => return "the peer closed it".to_owned(),

@@ -13,7 +13,10 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use super::handshake::{self, HELLO_BYTES_MAX, HandshakeError, Negotiated, PeerRefusal};
 use super::peer::{DialError, Peer, increment};
 use super::redial::{Attempt, Backoff, CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, PAUSE_MAX};
+use super::standing::StandingReport;
+use super::successors::{Answer, unix_us};
 use super::{LocalNode, Shared};
+use crate::model::succession::Occupant;
 use crate::raft::rng::Rng;
 use crate::raft::{Envelope, NodeId, PeerResources};
 use crate::transport::address;
@@ -57,6 +60,8 @@ pub(crate) enum PeerFrame {
     Probe(Probe),
     /// The sender's condition, first and whenever it changes.
     Condition(PeerResources),
+    /// What the sender knows about its cluster's ancestry and successors, first and whenever it changes.
+    Standing(StandingReport),
 }
 
 /// The reply to [`PeerFrame::Ping`]. After the handshake, the accepting side of a connection sends
@@ -191,8 +196,8 @@ async fn connect(shared: &Arc<Shared>, local: &LocalNode, peer: &Peer) -> Discon
                 continue;
             }
             _ = restarts.changed() => "the peer restarted".to_owned(),
-            () = shared.standing.recheck_due() => "reconnecting to check the membership".to_owned(),
-            reason = exchange(shared, peer, local, reader, writer) => reason,
+            () = shared.standing.recheck_due(negotiated.has_standing_reports()) => "reconnecting to check the membership".to_owned(),
+            reason = exchange(shared, peer, local, reader, writer, &negotiated) => reason,
         };
         let reason = format!("connection to {peer_address}: {reason}");
         return if started.elapsed() >= STABLE_AFTER {
@@ -259,15 +264,16 @@ async fn dial(
     peer: &Peer,
     peer_address: &str,
 ) -> Result<Connection, Disconnect> {
+    let unanswered = |reason| {
+        shared.standing.update(|state| state.successors.record_answer(peer_address, &Answer::Known(Occupant::Nobody)));
+        Disconnect::Failed(reason)
+    };
+
     shared.spec.net.look_up(peer_address).await;
     let wire = match timeout(CONNECT_TIMEOUT, shared.spec.net.dial(peer_address)).await {
         Ok(Ok(wire)) => wire,
-        Ok(Err(error)) => return Err(Disconnect::Failed(format!("connecting to {peer_address}: {error}"))),
-        Err(_) => {
-            return Err(Disconnect::Failed(format!(
-                "connecting to {peer_address}: no response in {CONNECT_TIMEOUT:?}"
-            )));
-        }
+        Ok(Err(error)) => return Err(unanswered(format!("connecting to {peer_address}: {error}"))),
+        Err(_) => return Err(unanswered(format!("connecting to {peer_address}: no response in {CONNECT_TIMEOUT:?}"))),
     };
     let handshake = timeout(HANDSHAKE_TIMEOUT, async {
         let (wire, name) = match &shared.spec.tls {
@@ -285,36 +291,62 @@ async fn dial(
         .await?;
         Ok::<_, HandshakeError>(Connection { peer_address: peer_address.to_owned(), reader, writer, negotiated })
     });
-    let Ok(mut connection) = handshake.await else {
-        return Err(Disconnect::Failed(format!("handshake with {peer_address}: no response in {HANDSHAKE_TIMEOUT:?}")));
+    let Ok(connection) = handshake.await else {
+        return Err(unanswered(format!("handshake with {peer_address}: no response in {HANDSHAKE_TIMEOUT:?}")));
     };
-    match &mut connection {
+    let answer = learn_from_handshake(shared, peer, peer_address, connection.as_ref());
+    shared.standing.update(|state| state.successors.record_answer(peer_address, &answer));
+    connection.map_err(|error| handshake_failed(&error, peer.id, peer_address))
+}
+
+/// Records what a handshake shows about the peer and about this node, and returns who has answered.
+fn learn_from_handshake<'a>(
+    shared: &Shared,
+    peer: &Peer,
+    peer_address: &str,
+    result: Result<&Connection, &'a HandshakeError>,
+) -> Answer<'a> {
+    let occupant = match result {
         Ok(connection) => {
             shared.roster.record_reached(peer.id, peer_address);
-            shared.on_accepted_by(&connection.negotiated.peer);
+            shared.on_accepted_by(&connection.negotiated);
+            Occupant::Member(peer.id)
         }
         Err(HandshakeError::RefusedThere(PeerRefusal::WrongNode { here })) => {
             shared.roster.record_reached(*here, peer_address);
+            Occupant::Member(*here)
         }
-        Err(HandshakeError::RefusedThere(refusal)) => shared.on_refused_by(peer.id, *refusal),
-        Err(HandshakeError::OtherCluster(theirs)) if theirs.succeeds(shared.lineage()) => {
+        Err(HandshakeError::RefusedThere(refusal)) => {
+            shared.on_refused_by(peer.id, *refusal);
+            Occupant::Other
+        }
+        Err(HandshakeError::OtherCluster(theirs)) => {
             // Any other address may have been given to a copy of the cluster since the peer had it.
             let is_own_address =
                 peer.route.borrow().candidates(None, None).first().is_some_and(|first| first == peer_address);
             if is_own_address && shared.roster.is_member(peer.id) {
-                shared.standing.update(|state| state.found_successor(peer_address, theirs.cluster));
+                let ours = shared.lineage();
+                shared.standing.update(|state| state.successors.meet(&ours, theirs, peer.id, peer_address, unix_us()));
             }
+            return Answer::Stranger(theirs);
         }
-        Err(_) => {}
-    }
-    connection.map_err(|error| handshake_failed(&error, peer.id, peer_address))
+        Err(_) => Occupant::Other,
+    };
+    Answer::Known(occupant)
 }
 
 /// Sends queued messages and pings until the connection fails, and returns the reason.
-async fn exchange(shared: &Shared, peer: &Peer, local: &LocalNode, reader: FrameReader, writer: FrameWriter) -> String {
+async fn exchange(
+    shared: &Shared,
+    peer: &Peer,
+    local: &LocalNode,
+    reader: FrameReader,
+    writer: FrameWriter,
+    negotiated: &Negotiated,
+) -> String {
     tokio::select! {
         reason = read_pongs(peer, reader) => reason,
-        reason = write_queue(shared, peer, local, writer) => reason,
+        reason = write_queue(shared, peer, local, writer, negotiated) => reason,
     }
 }
 
@@ -333,13 +365,21 @@ async fn read_pongs(peer: &Peer, mut reader: FrameReader) -> String {
     }
 }
 
-async fn write_queue(shared: &Shared, peer: &Peer, local: &LocalNode, mut writer: FrameWriter) -> String {
+async fn write_queue(
+    shared: &Shared,
+    peer: &Peer,
+    local: &LocalNode,
+    mut writer: FrameWriter,
+    negotiated: &Negotiated,
+) -> String {
     let mut ping_at = Instant::now();
     let mut pings = 0;
     let mut ping_deadline = pin!(sleep_until(ping_at));
     let mut sent_addresses = Vec::new();
     let epoch = local.incarnation.epoch;
     let mut sent_condition = None;
+    let mut standing = shared.standing.changes();
+    standing.mark_changed();
     loop {
         // A change goes out with the next message or ping. A leader and its followers exchange
         // messages at every heartbeat.
@@ -371,6 +411,10 @@ async fn write_queue(shared: &Shared, peer: &Peer, local: &LocalNode, mut writer
                 && sent_condition.replace(condition) != Some(condition)
             {
                 writer.feed(&PeerFrame::Condition(condition)).await?;
+            }
+            if negotiated.has_standing_reports() && standing.has_changed().unwrap_or(false) {
+                let report = standing.borrow_and_update().report();
+                writer.feed(&PeerFrame::Standing(report)).await?;
             }
             // Skip messages that were queued in an earlier epoch, before this node restarted.
             for envelope in batch.into_iter().filter(|envelope| envelope.epoch == epoch) {

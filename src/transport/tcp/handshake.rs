@@ -12,8 +12,8 @@
 //! [`PeerHello`] until its own nonce is echoed, and both nonces seed the checksums of all later
 //! frames ([`Negotiated::seed`]). A side that refuses sends the reason before it closes.
 //!
-//! An acceptor that refuses another cluster then sends its own [`Lineage`], by which the dialer
-//! recognizes a successor.
+//! An acceptor that refuses another cluster then sends its `Announcement` and, since version 8, its
+//! [`Ancestry`]. By these the dialer recognizes a successor.
 //!
 //! The encodings of [`PeerHello`], `HelloReply`, `NonceProof`, `HandshakeEnd` and
 //! [`PeerRefusal`] must never change. New versions add data to [`PeerHello::metadata`] instead.
@@ -34,9 +34,9 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::node_info::NodeInfo;
+use crate::model::lineage::{Ancestry, Lineage, Predecessor};
 use crate::raft::{Epoch, Incarnation, NodeId};
 use crate::transport::alarm::{AlarmKind, Problem};
-use crate::transport::cluster_id::Lineage;
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 use crate::util::mutants::mutant;
 use crate::util::text::is_safe;
@@ -45,10 +45,10 @@ use crate::util::text::is_safe;
 pub const MAGIC: [u8; 8] = *b"RAFTPEER";
 
 /// The oldest and the newest peer protocol version that this build supports.
-pub const VERSIONS: (u16, u16) = (7, 7);
+pub const VERSIONS: (u16, u16) = (7, 8);
 
-/// What to do about a peer without a common version. Releases up to 0.7.0 have that flag.
-pub(super) const VERSION_ADVICE: &str = "run the same release on both nodes, without --wire-version";
+/// What to do about a peer without a common version.
+pub(super) const VERSION_ADVICE: &str = "run the same release on both nodes";
 
 /// Longest frame of a handshake, in bytes.
 pub const HELLO_BYTES_MAX: usize = 1024;
@@ -91,7 +91,7 @@ impl PeerHello {
     }
 
     fn lineage(&self) -> Lineage {
-        Lineage { cluster: self.cluster, predecessor: NodeInfo::decode(&self.metadata).predecessor }
+        Lineage { cluster: self.cluster, ancestry: Ancestry::of(NodeInfo::decode(&self.metadata).predecessor) }
     }
 
     /// Whether this hello only requests the cluster id, as a new node does before it joins.
@@ -124,6 +124,13 @@ pub(crate) enum HelloReply {
     },
     /// The acceptor refuses the dialer.
     Refused(PeerRefusal),
+}
+
+/// What an acceptor tells a dialer of another cluster about its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Announcement {
+    pub(crate) cluster: u128,
+    pub(crate) predecessor: Option<Predecessor>,
 }
 
 /// The dialer's answer to a [`HelloReply`].
@@ -182,6 +189,9 @@ pub enum PeerRefusal {
     /// The dialing node is about to bootstrap, but the accepting node has already seen that node
     /// id.
     StartedBefore,
+    /// The dialing node wants to join, but the accepting node's cluster may not be the one in use.
+    /// Release 0.8.0 cannot decode this, and goes on to its next address too.
+    NotRecruiting,
 }
 
 impl PeerRefusal {
@@ -198,7 +208,9 @@ impl PeerRefusal {
             Self::Duplicate => (AlarmKind::Duplicate, true),
             Self::Certificate => (AlarmKind::Tls, true),
             Self::NotRemembered => (AlarmKind::Disk, false),
-            Self::NotAMember | Self::Replayed | Self::Version { .. } => (AlarmKind::Identity, true),
+            Self::NotAMember | Self::NotRecruiting | Self::Replayed | Self::Version { .. } => {
+                (AlarmKind::Identity, true)
+            }
             Self::Cluster => return Problem::about_peer(AlarmKind::Identity, peer, text),
             Self::NotAPeer | Self::WrongNode { .. } => {
                 return Problem::about_peer(AlarmKind::Address, peer, text);
@@ -220,7 +232,7 @@ impl PeerRefusal {
                  bootstrapped with the same --cluster, members and --chaos"
             ),
             Self::WrongNode { here } => format!("{here} is at {address}, where {peer} is expected: check --peers"),
-            Self::NotAMember => {
+            Self::NotAMember | Self::NotRecruiting => {
                 format!("{peer_at_address} is not a member of this cluster: check --id and --peers there")
             }
             Self::Certificate => {
@@ -276,7 +288,7 @@ impl PeerRefusal {
                 )
             }
             Self::Version { .. } | Self::Cluster | Self::WrongNode { .. } => self.explain_refused_peer(peer, address),
-            Self::NotAMember => {
+            Self::NotAMember | Self::NotRecruiting => {
                 format!("{peer_at_address} does not recognize this node as a member: check --id here and --peers there")
             }
             Self::Certificate => {
@@ -344,6 +356,13 @@ pub struct Negotiated {
     pub seed: u64,
 }
 
+impl Negotiated {
+    /// Whether the two sides exchange `PeerFrame::Standing`.
+    pub(super) const fn has_standing_reports(&self) -> bool {
+        self.version >= 8
+    }
+}
+
 /// Returns the newest protocol version in both ranges, if they overlap.
 pub(crate) fn common_version(ours: (u16, u16), theirs: (u16, u16)) -> Option<u16> {
     let newest = ours.1.min(theirs.1);
@@ -393,11 +412,11 @@ pub async fn connect<M: Future<Output = Result<(), PeerRefusal>>>(
     let (version, echo, theirs) = match reader.next::<HelloReply>().await?.ok_or(HandshakeError::Closed)? {
         HelloReply::Hello { version, echo, hello } => (version, echo, hello),
         HelloReply::Refused(refusal) => {
-            // Release 0.7.0 closes the connection instead.
             if refusal == PeerRefusal::Cluster
-                && let Ok(Some(theirs)) = reader.next().await
+                && let Ok(Some(Announcement { cluster, predecessor })) = reader.next().await
             {
-                return Err(HandshakeError::OtherCluster(theirs));
+                let ancestry = reader.next().await.ok().flatten().unwrap_or_else(|| Ancestry::of(predecessor));
+                return Err(HandshakeError::OtherCluster(Lineage { cluster, ancestry }));
             }
             return Err(HandshakeError::RefusedThere(refusal));
         }
@@ -434,6 +453,7 @@ pub(crate) async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
     reader: &mut FrameReader,
     writer: &mut FrameWriter,
     ours: PeerHello,
+    ancestry: &Ancestry,
     check: impl FnOnce(&PeerHello) -> Result<(), PeerRefusal>,
     identify: impl FnOnce(PeerHello) -> M,
 ) -> Result<Negotiated, (HandshakeError, Option<NodeId>)> {
@@ -456,8 +476,10 @@ pub(crate) async fn accept<M: Future<Output = Result<(), PeerRefusal>>>(
         Err(refusal) => {
             writer.send(&HelloReply::Refused(refusal)).await.map_err(anonymous)?;
             if refusal == PeerRefusal::Cluster {
-                // Ignore send errors. A dialer of release 0.7.0 does not wait for this.
-                let _ = writer.send(&ours.lineage()).await;
+                let announcement = Announcement { cluster: ours.cluster, predecessor: ancestry.predecessor() };
+                writer.feed(&announcement).await.map_err(anonymous)?;
+                // Ignore send errors, because the dialer may have left.
+                let _ = writer.send(ancestry).await;
                 return Err(claimed(HandshakeError::OtherCluster(theirs.lineage())));
             }
             let error = HandshakeError::RefusedHere(refusal);

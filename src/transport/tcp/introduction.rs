@@ -25,7 +25,7 @@ use crate::util::text::sanitize_str;
 /// The reason that a new node could not obtain the cluster id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ClusterIdError {
-    /// The member did not respond. A retry may succeed.
+    /// The member did not respond, or gave no id. A retry may succeed.
     #[error("{0}")]
     NoAnswer(String),
     /// The request was refused, and an operator has to fix the cause before a retry.
@@ -65,6 +65,10 @@ pub(crate) async fn request_cluster_id(
         Ok(Err(HandshakeError::RefusedThere(refusal))) => match refusal {
             PeerRefusal::Store => {
                 format!("{node} is or was already a member: a new node needs an id that was never used")
+            }
+            PeerRefusal::NotRecruiting => {
+                let reason = "it is starting, has given way to a newer cluster, or was restored and has had no leader";
+                return Err(ClusterIdError::NoAnswer(format!("{address} takes no new members, because {reason}")));
             }
             PeerRefusal::Certificate => format!("the certificate of this node does not belong to {node}"),
             PeerRefusal::Version { .. } => {

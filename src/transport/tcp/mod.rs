@@ -20,7 +20,7 @@
 //! no valid message.
 //!
 //! After the handshake, the dialer sends `PeerFrame` values: `Message(Envelope)`, `Ping(number)`,
-//! `Probe`, `Condition` or `Addresses` (its peers' addresses). The acceptor sends only
+//! `Probe`, `Condition`, `Addresses` (its peers' addresses) or `Standing`. The acceptor sends only
 //! `Pong(number)`. If an envelope's `from`, `to` or `epoch` differs from the handshake, the message
 //! is counted as forged and the connection is closed.
 //!
@@ -30,13 +30,13 @@
 //!
 //! # Versions
 //!
-//! Peers use the highest version that both support. The only one now is 7. Any change to
-//! `PeerFrame`, `Pong`, `Envelope` or a message needs a new version. New `PeerRefusal` reasons are
-//! appended, and sent only to peers that support them.
+//! Peers use the highest version that both support. Version 7 is that of release 0.8.0. Version 8
+//! adds the frame `Standing`, of which a hello has only the predecessor and one outlived successor.
+//! Any change to `PeerFrame`, `Pong`, `Envelope` or a message needs a new version. New `PeerRefusal`
+//! reasons are appended.
 //!
-//! A leader of release 0.7.0 opens no client session and adds no member until all members have
-//! connected once. It then appends a configuration that raises the *log version* to 5. Later
-//! releases read that entry but never write it, and use every kind of entry from their first start.
+//! Logs of release 0.7.0 and earlier have configurations that raise a *log version*, up to 5. Later
+//! releases read those entries but never write them, and use every kind of entry from their first start.
 //!
 //! A new kind of entry would halt a member of the last release, and a new command of the store
 //! would make it diverge by answering "malformed request". Either needs a version gate, and there
@@ -59,8 +59,9 @@ pub(crate) mod refusals;
 mod roster;
 mod send_queue;
 pub(crate) mod standing;
+pub(crate) mod successors;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
@@ -74,25 +75,28 @@ use tokio::time::Instant;
 use super::admission::PendingHandshakes;
 use super::alarm::{AlarmKind, Problem};
 use super::clock::ClusterClock;
-use super::cluster_id::{self, Lineage};
+use super::cluster_id;
 use super::delay_line::{DelayLine, Receivers as _};
 use super::faults::{Faults, Rules};
 use super::net::{Listener, Net, bind_advice};
 use super::probes::{ClockReading, LinkMeasurements, Probe};
 use super::tls::Tls;
 use super::{Dropped, Link};
+use crate::model::lineage::{Ancestry, Lineage};
 use crate::model::provenance::Provenance;
 use crate::model::sent::{SENT_RETENTION, SentMessage};
+use crate::model::succession::Sighting;
 use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId};
 use crate::util::mutants::mutant;
 use crate::util::random;
 use crate::util::sync::lock;
 use acceptor::Origin;
-use handshake::{HandshakeError, MAGIC, PeerHello, PeerRefusal, VERSIONS};
+use handshake::{HandshakeError, MAGIC, Negotiated, PeerHello, PeerRefusal, VERSIONS};
 use node_info::{MemberIds, NodeInfo};
 use peer::{InboundRefusal, Peer, increment};
 use roster::Roster;
-use standing::Standing;
+use standing::{Standing, StandingReport};
+use successors::SuccessorId;
 
 pub use acceptor::HANDSHAKE_LIMITS;
 pub use dialer::FRAME_BYTES_MAX;
@@ -259,8 +263,10 @@ impl LocalNode {
         let mut info = self.info.with_membership(shared.roster.own_membership(&listens));
         info.listens = Some(listens);
         info.committed_members = lock(&shared.committed).as_ref().map(MemberIds::of);
-        info.predecessor = shared.lineage().predecessor;
-        info.outlived = shared.standing.state().outlived;
+        let standing = shared.standing.state().clone();
+        info.predecessor = standing.ancestry.predecessor();
+        let latest = standing.successors.outlived().iter().max_by_key(|id| id.created_at_us);
+        info.outlived = latest.map(|id| id.cluster);
         if let Some((reason, is_violation)) = shared.halt.get() {
             *(if *is_violation { &mut info.violation } else { &mut info.halted }) = Some(reason.clone());
         }
@@ -305,7 +311,7 @@ struct Shared {
 
 impl Shared {
     fn lineage(&self) -> Lineage {
-        Lineage { cluster: self.spec.cluster, predecessor: self.standing.state().predecessor }
+        self.standing.state().lineage(self.spec.cluster)
     }
 
     /// Builds the metadata that this node sends in handshakes. `incarnations` lists the node's
@@ -388,16 +394,15 @@ impl Shared {
     }
 
     /// Records that a peer has completed a handshake with this node.
-    fn on_accepted_by(&self, hello: &PeerHello) {
+    fn on_accepted_by(&self, negotiated: &Negotiated) {
+        let hello = &negotiated.peer;
         let info = NodeInfo::decode(&hello.metadata);
         let configuration = self.roster.configuration();
         self.standing.update(|state| {
             state.refusals.accepted(hello.from, info.committed_members.as_ref(), &configuration);
             state.answered(hello.from);
-            // A member that joined after the restore or recovery learns of it in this way.
-            state.predecessor = state.predecessor.or(info.predecessor);
-            if let Some(successor) = info.outlived {
-                state.outlive(successor);
+            if !negotiated.has_standing_reports() {
+                state.learn_from(StandingReport::of_hello(Ancestry::of(info.predecessor), info.outlived));
             }
         });
     }
@@ -435,6 +440,9 @@ impl Shared {
         if matches!(error, HandshakeError::Introduced) {
             return tracing::info!("sent the cluster id to a new node at {remote}");
         }
+        if matches!(error, HandshakeError::RefusedHere(PeerRefusal::NotRecruiting)) {
+            return tracing::debug!("withheld the cluster id from a new node at {remote}");
+        }
         let (node, refused_here, refusal) = match (claimed, error) {
             // The dialing node meant to reach a different node. Raise no alarm here, because only
             // the dialing node knows which address is wrong.
@@ -449,7 +457,7 @@ impl Shared {
             }
         };
         let reason = match error {
-            HandshakeError::OtherCluster(theirs) if self.lineage().succeeds(*theirs) => {
+            HandshakeError::OtherCluster(theirs) if self.lineage().succeeds(theirs) => {
                 format!(
                     "{node} at {remote} belongs to another cluster, which this one has replaced from a backup or by a recovery: \
                      stop it, unless this one is a trial"
@@ -682,7 +690,22 @@ impl Peers {
         let shared = self.shared();
         let state = shared.standing.state().clone();
         let stores = if state.has_doubtful_store() { BTreeMap::new() } else { lock(&shared.stores).clone() };
-        Provenance { stores, predecessor: state.predecessor, is_superseded: state.is_superseded() }
+        Provenance { stores, is_superseded: state.is_superseded(), ancestry: state.ancestry, succession: None }
+    }
+
+    /// Returns the successor to which this node has given way.
+    pub(crate) fn superseded_by(&self) -> Option<Sighting> {
+        self.shared().standing.state().superseded_by()
+    }
+
+    /// Waits until the cluster has to prove that it runs beside some successors, and returns them.
+    pub(crate) async fn unproven_successors(&self) -> BTreeSet<SuccessorId> {
+        self.shared().standing.unproven().await
+    }
+
+    /// Records that a majority has answered heartbeats since [`Self::unproven_successors`] returned these.
+    pub(crate) fn outlive(&self, successors: BTreeSet<SuccessorId>) {
+        self.shared().standing.update(|state| state.successors.outlive(successors));
     }
 
     /// Closes all connections. Messages in flight are lost.

@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::model::provenance::Predecessor;
+use crate::model::lineage::Predecessor;
 use crate::raft::{Configuration, Epoch, Incarnation, Index, NodeId};
 use crate::util::codec;
 use crate::util::text::sanitize_str;
@@ -93,7 +93,7 @@ pub(crate) struct NodeInfo {
     /// The newest membership that the node knows to be committed.
     pub committed_members: Option<MemberIds>,
     pub predecessor: Option<Predecessor>,
-    /// The id of a successor beside which the cluster has gone on.
+    /// The id of the newest successor beside which the cluster has gone on.
     pub outlived: Option<u128>,
 }
 

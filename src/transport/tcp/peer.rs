@@ -17,6 +17,7 @@ use super::directory::{ConfiguredAddress, Route};
 use super::handshake::{PeerHello, PeerRefusal};
 use super::incarnation::{Comparison, PeerIdentity};
 use super::node_info::NodeInfo;
+use super::redial::PAUSE_MAX;
 use super::send_queue::SendQueue;
 use super::{KnownPeer, PeerView};
 use crate::raft::NodeId;
@@ -497,7 +498,14 @@ impl Peer {
             }
             _ => {}
         }
-        let recent = errors.refused_inbound.iter().filter_map(|refusal| self.refusal_problem(refusal));
+        // A node of another cluster that neither calls again nor answers has been stopped.
+        let is_silent = matches!(errors.last_dial, Some(DialError::Transient(_)));
+        let has_left = |recorded: &RecordedRefusal| {
+            let is_stranger = recorded.refusal.key.2 == std::mem::discriminant(&PeerRefusal::Cluster);
+            is_stranger && is_silent && recorded.at.elapsed() > 2 * PAUSE_MAX
+        };
+        let current = errors.refused_inbound.iter().filter(|refusal| !has_left(refusal));
+        let recent = current.filter_map(|refusal| self.refusal_problem(refusal));
         // One refusal can show up on both the incoming and the outgoing connection. The two error
         // texts then differ only in the address. Compare them without it, so that the refusal is
         // reported once.

@@ -15,6 +15,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
 
+use crate::model::lineage::{Ancestor, Ancestry};
+use crate::raft::LogPosition;
 use crate::raft::{Epoch, NodeId};
 use crate::support::mutants;
 use crate::support::wire::{N1, N2, envelope, hello};
@@ -24,6 +26,7 @@ use crate::transport::tcp::handshake::{
     HELLO_BYTES_MAX, HandshakeEnd, HandshakeError, HelloReply, MAGIC, Negotiated, NonceProof, PeerHello, PeerRefusal,
     VERSIONS, accept, common_version,
 };
+use crate::transport::tcp::standing::StandingReport;
 use crate::transport::tcp::{PeerFrame, Pong, node_info};
 use crate::util::codec::{decode, encode};
 
@@ -62,6 +65,8 @@ fn assert_golden(name: &str, description: &str, bytes: &[u8]) {
     assert_eq!(text, before, "{name}: handshakes have changed, and no older node would understand them");
 }
 
+static FOUNDED: Ancestry = Ancestry { created_at_us: 0, ancestors: Vec::new(), has_had_leader: false };
+
 #[test]
 fn peer_frames_match_golden_files() {
     let metadata = Bytes::from_static(b"later");
@@ -77,8 +82,17 @@ fn peer_frames_match_golden_files() {
         "HelloReply::Refused",
         &framed(&HelloReply::Refused(PeerRefusal::Version { supported: (1, 1) }), 0),
     );
-    let predecessor = Some(crate::model::provenance::Predecessor { cluster: 5, replaced_at_us: 70_000 });
-    assert_golden("lineage", "Lineage", &framed(&crate::transport::cluster_id::Lineage { cluster: 6, predecessor }, 0));
+    let predecessor = Some(crate::model::lineage::Predecessor { cluster: 5, replaced_at_us: 70_000 });
+    assert_golden(
+        "lineage",
+        "Lineage",
+        &framed(&crate::transport::tcp::handshake::Announcement { cluster: 6, predecessor }, 0),
+    );
+    let ancestor = Ancestor { cluster: 5, created_at_us: Some(60_000), last: Some(LogPosition::new(300, 2)) };
+    let ancestry = Ancestry { created_at_us: 70_000, ancestors: vec![ancestor], has_had_leader: true };
+    assert_golden("ancestry", "Ancestry", &framed(&ancestry, 0));
+    let standing = PeerFrame::Standing(StandingReport::of_hello(ancestry, Some(9)));
+    assert_golden("standing", "PeerFrame::Standing, seed 5", &framed(&standing, 5));
     assert_golden("proof_echo", "NonceProof::Echo", &framed(&NonceProof::Echo(u128::MAX), 0));
     assert_golden(
         "proof_refused",
@@ -197,7 +211,7 @@ fn accept_bytes(bytes: &[u8]) -> AcceptResult {
         remote.write_all(bytes).await.unwrap();
         remote.shutdown().await.unwrap();
         let (mut reader, mut writer) = frames(Box::new(local), HELLO_BYTES_MAX);
-        accept(&mut reader, &mut writer, hello(N1, N1), |_| Ok(()), async |_| Ok(())).await
+        accept(&mut reader, &mut writer, hello(N1, N1), &FOUNDED, |_| Ok(()), async |_| Ok(())).await
     })
 }
 
@@ -214,7 +228,7 @@ fn accept_hello(theirs: &PeerHello, echo: Option<u128>) -> AcceptResult {
             let _ = reader.next::<HandshakeEnd>().await;
         };
         let (mut reader, mut writer) = frames(Box::new(local), HELLO_BYTES_MAX);
-        let acceptor = accept(&mut reader, &mut writer, hello(N1, N1), |_| Ok(()), async |_| Ok(()));
+        let acceptor = accept(&mut reader, &mut writer, hello(N1, N1), &FOUNDED, |_| Ok(()), async |_| Ok(()));
         tokio::join!(acceptor, dialer).0
     })
 }

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep};
 use turmoil::net::{TcpListener, TcpStream};
 use turmoil::{Builder, Sim};
 
+use crate::model::lineage::Ancestry;
 use crate::raft::{Epoch, NodeId};
 use crate::support::turmoil_net::{Simulated, until};
 use crate::support::wire::{MemoryPeers, N1, N2, N3, envelope, handshake_as, hello, spec, store};
@@ -202,7 +203,9 @@ fn peer_that_stops_reading_is_disconnected() {
                 silent.spawn(async move {
                     let (mut reader, mut writer) = frames(Box::new(stream), HELLO_BYTES_MAX);
                     let ours = hello(N2, N2);
-                    let result = accept(&mut reader, &mut writer, ours, |_| Ok(()), async |_| Ok(())).await;
+                    let result =
+                        accept(&mut reader, &mut writer, ours, &Ancestry::default(), |_| Ok(()), async |_| Ok(()))
+                            .await;
                     let Ok(Negotiated { seed, .. }) = result else { return };
                     writer.set_seed(seed);
                     // Keep sending pongs, but never read.
@@ -292,7 +295,8 @@ fn alarm_is_raised_when_dialed_peer_has_incompatible_version() {
             let (stream, _) = listener.accept().await?;
             let (mut reader, mut writer) = frames(Box::new(stream), HELLO_BYTES_MAX);
             let ours = PeerHello { versions: NEWER, ..hello(N2, N2) };
-            let result = accept(&mut reader, &mut writer, ours, |_| Ok(()), async |_| Ok(())).await;
+            let result =
+                accept(&mut reader, &mut writer, ours, &Ancestry::default(), |_| Ok(()), async |_| Ok(())).await;
             assert!(result.is_err());
         }
     });

@@ -635,8 +635,8 @@ async fn peer_of_an_older_protocol_is_refused_with_advice() {
         let expected = PeerRefusal::Version { supported: VERSIONS };
         assert!(matches!(&refused, Err(HandshakeError::RefusedThere(refusal)) if *refusal == expected), "{refused:?}");
     }
-    until_async("n1 raises an alarm", || one.has_alarm("without --wire-version")).await;
-    assert!(connect(7).await.is_ok(), "release 0.7.0 should be accepted");
+    until_async("n1 raises an alarm", || one.has_alarm("run the same release")).await;
+    assert!(connect(7).await.is_ok(), "release 0.8.0 should be accepted");
 }
 
 #[tokio::test]

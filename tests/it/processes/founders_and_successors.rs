@@ -168,7 +168,7 @@ fn old_members_give_way_until_the_operator_takes_the_printed_step() {
     hosts.expect(&[1], "submit SET k new", 0, &[]);
     hosts.start(&[2, 3]);
     let old_nodes =
-        format!("Otherwise stop the old nodes at {}, {}", hosts.control_address(2), hosts.control_address(3));
+        format!("To keep this one, stop the old nodes at {}, {}", hosts.control_address(2), hosts.control_address(3));
     hosts.expect(&[2, 3, 1], "why", 0, &[&old_nodes]);
     hosts.expect(&[2, 3, 1], "read k", 76, &[]);
     hosts.expect(&[1], "read k", 0, &["new"]);
@@ -178,14 +178,12 @@ fn old_members_give_way_until_the_operator_takes_the_printed_step() {
     hosts.running.clear();
     hosts.start(&[2, 3]);
     hosts.assert_serves_nothing(&[2, 3]);
+    hosts.expect(&[2, 3], "why", 0, &["the newer cluster is gone from", "where nothing answers now"]);
     hosts.start_with(1, "new", &[1], "");
-    hosts.expect(
-        &[2, 3],
-        "why",
-        0,
-        &["delete the file `superseded` in the data directory of n2 n3, without a restart"],
-    );
-    hosts.shell.ok("rm d2/superseded d3/superseded");
+    let why = hosts.expect(&[2, 3], "why", 0, &["the newer cluster answers at", "has all entries of n2 n3"]);
+    let commands: Vec<_> = why.text.split('`').filter(|part| part.starts_with("raft-tui unblock")).collect();
+    assert!(commands.len() >= 2, "{why:?}");
+    hosts.shell.ok(&commands.join(" && "));
     hosts.expect(&[2, 3], "read k", 0, &["old"]);
 
     // Now both serve, and nothing says which one is meant.
@@ -205,7 +203,7 @@ fn member_that_joined_the_successor_stops_old_members_too() {
     hosts.running.insert(1, ChildGuard(hosts.shell.command(&line).spawn().expect("the node should start")));
     hosts.expect(&[4], &format!("member add n4 {peer} --arm test"), 0, &[]);
     hosts.start(&[2, 3]);
-    hosts.expect(&[2, 3], "why", 0, &[&format!("next: if the newer cluster at {peer}")]);
+    hosts.expect(&[2, 3], "why", 0, &[&format!("next: the newer cluster answers at {peer}")]);
 }
 
 #[test]
@@ -247,5 +245,87 @@ fn successor_counts_only_with_a_certificate_of_the_same_authority() {
     hosts.running.clear();
     hosts.start_with(1, "new", &[1], &tls("ours"));
     hosts.start_with(2, "d2", &[1, 2, 3], &tls("ours"));
-    hosts.expect(&[2], "why --tls-ca ours/ca.pem", 0, &["next: if the newer cluster at"]);
+    hosts.expect(&[2], "why --tls-ca ours/ca.pem", 0, &["next: the newer cluster answers at"]);
+}
+
+#[test]
+#[ignore = "real time"]
+fn other_uses_of_a_replaced_directory_say_that_it_was_replaced() {
+    let mut hosts = Hosts::with_data();
+    hosts.running.clear();
+    hosts.recover("");
+    hosts.start(&[2]);
+    until("the file", || hosts.shell.path("d2/superseded").exists());
+    hosts.running.remove(&2);
+
+    let peers = [1, 2, 3].map(|host| format!("{host}={}", hosts.peer_address(host))).join(",");
+    let check = format!("node --check --id 2 -d d2 --peers {peers} --control {}", hosts.control_address(2));
+    for command in [&check, "recover -d d2 --as-only-member --yes"] {
+        let output = hosts.shell.run(&format!("raft-tui {command}"));
+        assert!(output.code == 0 && output.text.contains("was restored or recovered as the one at"), "{output:?}");
+    }
+}
+
+#[test]
+#[ignore = "real time"]
+fn new_node_joins_the_cluster_at_most_of_its_addresses() {
+    let mut hosts = Hosts::with_data();
+    hosts.recover("");
+    hosts.expect(&[1], "read k", 0, &["old"]);
+    let [trial, two, three, peer] = [1, 2, 3, 4].map(|host| hosts.peer_address(host));
+    let node = format!("raft-tui node --id 4 -d d4 --listen {peer} --control {}", hosts.control_address(4));
+
+    let undecided = hosts.shell.run(&format!("{node} --join {trial},{two}"));
+    assert!(undecided.code != 0 && undecided.text.contains("different clusters answer"), "{undecided:?}");
+
+    let line = format!("exec {node} --join {trial},{two},{three} &> out4");
+    hosts.running.insert(4, ChildGuard(hosts.shell.command(&line).spawn().expect("the node should start")));
+    hosts.expect(&[2, 3], &format!("member replace n1 n4 {peer} --arm test --yes"), 0, &[]);
+}
+
+#[test]
+#[ignore = "real time"]
+fn founder_with_a_known_fault_gets_the_step_for_that() {
+    let tls = |ca: &str| format!("--tls-ca {ca}/ca.pem --tls-cert '{ca}/n{{id}}.pem' --tls-key '{ca}/n{{id}}.key'");
+    let (ours, theirs) = (tls("ours"), tls("theirs"));
+    for (right, wrong, why, step) in [
+        (
+            &*ours,
+            &*theirs,
+            "why --tls-ca ours/ca.pem",
+            "next: compare the certificate, the CA and the TLS settings of n3",
+        ),
+        ("", "--cluster other", "why", "next: compare the release, --cluster, --peers, --chaos and --data-dir of n3"),
+    ] {
+        let mut hosts = Hosts::new();
+        hosts.shell.ok("raft-tui certs --out ours -n 3; raft-tui certs --out theirs -n 3");
+        for (host, flags) in [(1, right), (2, right), (3, wrong)] {
+            hosts.start_with(host, &format!("d{host}"), &[1, 2, 3], flags);
+        }
+        let output = hosts.expect(&[1, 2, 3], why, 0, &[step]);
+        assert!(!output.text.contains("start n3"), "{output:?}");
+
+        hosts.running.remove(&3);
+        hosts.shell.ok("mv d3 d3.aside");
+        hosts.start_with(3, "d3", &[1, 2, 3], right);
+        hosts.expect(&[1, 2, 3], &why.replace("why", "submit SET k v"), 0, &[]);
+    }
+}
+
+#[test]
+#[ignore = "real time"]
+fn founders_start_over_together_if_one_is_emptied_while_they_meet() {
+    let mut hosts = Hosts::new();
+    hosts.start(&[1, 2]);
+    hosts.expect(&[1], "status", 0, &["waits for n3:"]);
+    hosts.running.clear();
+    hosts.shell.ok("rm -r d2");
+    hosts.start(&[1, 2]);
+    let step = "stop all founders, move all their data directories aside, and start them again";
+    hosts.expect(&[1, 2], "why", 0, &["the data directory of n2 was emptied", step]);
+
+    hosts.running.clear();
+    hosts.shell.ok("mv d1 d1.aside; mv d2 d2.aside");
+    hosts.start(&[1, 2, 3]);
+    hosts.expect(&[1, 2, 3], "submit SET k v", 0, &[]);
 }

@@ -426,7 +426,7 @@ impl Console {
         writer.set_max_bytes(FRAME_BYTES_MAX);
         match reader.next::<Admission>().await?.ok_or(LoginError::Closed)? {
             Admission::Unused => panic!("no node sends this"),
-            Admission::Welcome(welcome, _) => {
+            Admission::Welcome(welcome, _) | Admission::Welcome10(welcome, _) => {
                 Ok(Self { reader, writer, welcome: *welcome, proof: hmac, received: Vec::new(), state: None, id: 0 })
             }
             Admission::Refused(rejection) => Err(LoginError::Rejected(rejection)),

@@ -75,7 +75,11 @@ pub(crate) fn run(arguments: &NodeArguments) -> anyhow::Result<Exit> {
     settings.check_paths(arguments.config.as_deref())?;
     if arguments.check {
         host::check(&settings.node)?;
-        writeln!(Printer::Stdout, "the settings of {} are valid", settings.node.id)?;
+        let id = settings.node.id;
+        writeln!(Printer::Stdout, "the settings of {id} are valid")?;
+        if let Some(warning) = host::recovery::succession_warning(&settings.node.data_dir) {
+            print_stderr(&format!("raft-tui: {id} will neither vote nor serve: {warning}"));
+        }
         return Ok(Exit::Success);
     }
     serve(settings, arguments)

@@ -132,6 +132,7 @@ struct Subscription {
     last: Option<Arc<NodeState>>,
     /// The last one that was sent.
     provenance: Provenance,
+    version: u16,
 }
 
 /// The next thing to write to the console.
@@ -160,6 +161,7 @@ async fn write_loop(
         number: 0,
         last: None,
         provenance: peer.provenance.clone(),
+        version: peer.version,
     };
     let mut items = Vec::new();
     let mut unwritten = Vec::new();
@@ -333,7 +335,7 @@ impl Subscription {
         }
         let provenance = server.spec.node.provenance();
         if self.provenance != provenance {
-            writer.feed(&FromNode::Provenance(provenance.clone())).await?;
+            writer.feed(&FromNode::provenance(self.version, provenance.clone())).await?;
             self.provenance = provenance;
         }
         let mut parts = changes(self.last.as_deref(), &state)?;

@@ -31,6 +31,8 @@ pub(super) struct Peer {
     /// The token that the console authenticated with, if any.
     pub(super) holder: Option<Holder>,
     pub(super) is_client: bool,
+    /// The version of the protocol that both sides use.
+    pub(super) version: u16,
     /// What the handshake has said about the cluster.
     pub(super) provenance: Provenance,
     pub(super) _guard: SessionGuard,
@@ -77,7 +79,8 @@ pub(super) async fn accept(
     let is_allowed = check_user(state, listener, from).await;
     match is_allowed.and_then(|()| authenticate(state, &hello, &claim, &proof, purpose, from)) {
         Ok((peer, welcome)) => {
-            let admission = Admission::Welcome(Box::new(welcome), peer.provenance.clone());
+            let peer = Peer { version, ..peer };
+            let admission = Admission::welcome(version, welcome);
             writer.set_max_bytes(FRAME_BYTES_MAX);
             writer.send(&admission).await.ok()?;
             reader.set_max_bytes(FRAME_BYTES_MAX);
@@ -144,6 +147,7 @@ fn authenticate(
         access: hello.access,
         holder,
         is_client,
+        version: VERSIONS.1,
         provenance: welcome.provenance.clone(),
         _guard: guard,
     };

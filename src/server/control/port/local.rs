@@ -47,6 +47,7 @@ impl LocalConsole {
             access: Access::Chaos,
             holder: None,
             is_client: false,
+            version: crate::server::control::protocol::VERSIONS.1,
             provenance: server.spec.node.provenance(),
             _guard: guard,
         };

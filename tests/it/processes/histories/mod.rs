@@ -4,14 +4,17 @@
 //!
 //! - No client is answered from another history than the one that it has used, or loses a write.
 //! - Empty founders begin a history only if one of them has met empty founders of both other ids.
-//! - Members that have started beside a successor elect nobody, unless their cluster has run beside one.
-//! - Nothing else stops a history: only a node that has had no leader since its start gives way, and
-//!   a majority that no peer refuses serves.
+//! - A majority whose nodes are not held serves.
+//!
+//! [`successors`] checks which nodes are held for a successor.
 
 mod hosts;
+mod network;
+mod successors;
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -25,34 +28,25 @@ use raft_tui::raft::rng::Rng;
 use raft_tui::server::control::protocol::NodeState;
 use tempfile::TempDir;
 
-use self::hosts::{HOSTS, Hosts, Settings};
+use self::hosts::{Hosts, Mode, Settings};
 use crate::support::node_dirs::temp_root;
 use crate::support::wait::{TIMEOUT, retry_async};
 
+const HOSTS: usize = 4;
 const STEPS: usize = 12;
 const FOUNDERS: [(u64, usize); 3] = [(1, 0), (2, 1), (3, 2)];
 const CLIENTS_MAX: usize = 4;
 /// How long a client waits whose history may be gone.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(400);
-/// For this long, a former leader may still deliver what it has queued for a node that was down.
-const QUEUE_AGE_MAX: Duration = Duration::from_secs(2);
 
 struct Directory {
     settings: Settings,
     /// `None` for a founder that has had no leader.
     history: Option<usize>,
-    /// The history that it was created for. Two restores of one file can still become one cluster.
-    created_for: Option<usize>,
     /// The ids of the founders without a history that have run beside this run of it.
     met: BTreeSet<u64>,
     has_met_all: bool,
     has_had_leader: bool,
-    /// Whether this run has had a leader.
-    is_confirmed: bool,
-    /// Whether it may know that its cluster has had a leader beside a successor.
-    may_vouch: bool,
-    may_give_way: bool,
-    must_give_way: bool,
 }
 
 /// Decides a cluster's id. Two histories with one origin have the same.
@@ -134,16 +128,11 @@ impl World {
     fn add_directory(&mut self, id: u64, host: usize, peers: BTreeMap<u64, usize>, history: Option<usize>) -> usize {
         let number = self.directories.len();
         self.directories.push(Directory {
-            settings: Settings { dir: self.root.path().join(format!("d{number}")), id, host, peers },
+            settings: Settings::new(self.root.path().join(format!("d{number}")), id, host, peers),
             history,
-            created_for: history,
             met: BTreeSet::new(),
             has_met_all: false,
             has_had_leader: false,
-            is_confirmed: false,
-            may_vouch: false,
-            may_give_way: false,
-            must_give_way: false,
         });
         number
     }
@@ -157,13 +146,6 @@ impl World {
     fn cluster_of(&self, number: usize) -> usize {
         let origin = self.directories[number].history.map_or(&Origin::Founded, |history| &self.histories[history]);
         self.histories.iter().position(|known| known == origin).unwrap_or(0)
-    }
-
-    /// Whether the node on `host` belongs to a successor of the cluster of directory `number`.
-    fn runs_successor(&self, host: usize, number: usize) -> bool {
-        let Some(&other) = self.running.get(&host) else { return false };
-        let is_later = self.directories[other].created_for > self.directories[number].created_for;
-        is_later && self.cluster_of(other) != self.cluster_of(number)
     }
 
     async fn stop(&mut self, host: usize) {
@@ -180,35 +162,14 @@ impl World {
         self.stop(settings.host).await;
         self.steps
             .push(format!("start n{} of history {history:?} on host {}, from d{number}", settings.id, settings.host));
-        let is_peer =
-            |world: &Self, other: usize| other != number && world.cluster_of(other) == world.cluster_of(number);
-        let may_have_led =
-            self.running.values().any(|other| is_peer(self, *other) && self.directories[*other].is_confirmed);
-        if may_have_led && (0..HOSTS).any(|host| self.runs_successor(host, number)) {
-            tokio::time::sleep(QUEUE_AGE_MAX).await;
-        }
-        let state = self.hosts.start(&settings).await;
+        self.hosts.start(&settings).await;
         self.running.insert(settings.host, number);
-
-        let is_listed = |host: &usize| state.members.iter().any(|it| it.peer_address == self.hosts.peer_address(*host));
-        let finds_successor = (0..HOSTS).filter(is_listed).any(|host| self.runs_successor(host, number));
-        let has_leader =
-            self.serving.values().any(|host| self.cluster_of(self.running[host]) == self.cluster_of(number));
-        let is_vouched_for =
-            self.running.values().any(|other| is_peer(self, *other) && self.directories[*other].may_vouch);
-        let directory = &mut self.directories[number];
-        directory.must_give_way |= finds_successor && !has_leader;
-        directory.must_give_way &= !is_vouched_for;
-        directory.may_vouch = is_vouched_for;
-        directory.is_confirmed = false;
-        directory.met.clear();
+        self.directories[number].met.clear();
 
         let running = self.running.values().map(|number| &self.directories[*number]);
         let empty: BTreeSet<_> = running.filter(|it| it.history.is_none()).map(|it| it.settings.id).collect();
         for number in self.running.values().copied() {
-            let may_find_successor = (0..HOSTS).any(|host| self.runs_successor(host, number));
             let directory = &mut self.directories[number];
-            directory.may_give_way |= may_find_successor && !directory.is_confirmed;
             directory.met.extend(&empty);
             directory.has_met_all |= directory.history.is_none() && directory.met.len() == FOUNDERS.len();
         }
@@ -225,8 +186,6 @@ impl World {
             let mut groups = BTreeMap::<usize, Vec<(usize, NodeState)>>::new();
             for (host, number) in self.running.clone() {
                 let state = self.hosts.state(host).await;
-                let may_give_way = self.directories[number].may_give_way;
-                assert!(may_give_way || !self.has_given_way(number), "d{number} has given way without a reason");
                 groups.entry(self.cluster_of(number)).or_default().push((number, state));
             }
             self.serving.clear();
@@ -244,15 +203,11 @@ impl World {
         let leader = nodes.iter().find(|(_, state)| state.status().is_some_and(|status| status.role == Role::Leader));
 
         if !is_majority(voters.iter().filter(|(_, state)| !has_alarm(state, HELD)).count()) {
-            let is_late = |number: &usize| self.directories[*number].must_give_way && !self.has_given_way(*number);
             let waiting = nodes.iter().filter(|(_, state)| has_alarm(state, "new founder")).count();
             // A candidate may have the vote of a leader that has handed over and stopped.
             let may_lead =
                 |state: &NodeState| state.status().is_some_and(|it| matches!(it.role, Role::Leader | Role::Candidate));
-            if nodes.iter().any(|(_, state)| may_lead(state))
-                || waiting == FOUNDERS.len()
-                || nodes.iter().any(|(number, _)| is_late(number))
-            {
+            if nodes.iter().any(|(_, state)| may_lead(state)) || waiting == FOUNDERS.len() {
                 return Err(format!("they have yet to meet or to stop: {nodes:?}"));
             }
             if is_majority(waiting) {
@@ -267,8 +222,6 @@ impl World {
         let accepted: Vec<_> = voters.iter().filter(|(_, state)| !has_alarm(state, "not the one known to")).collect();
         let is_led = accepted.iter().all(|(number, state)| has_leader(state) && !self.has_given_way(*number));
         let (Some((leader, _)), true) = (leader, is_led) else { return Err(format!("no leader yet: {nodes:?}")) };
-        let electors = voters.iter().filter(|(number, _)| !self.directories[*number].must_give_way).count();
-        assert!(is_majority(electors), "d{leader} leads, although its voters could find a successor");
         let history = self.directories[*leader].history.unwrap_or_else(|| {
             let has_met_all = nodes.iter().any(|(number, _)| self.directories[*number].has_met_all);
             assert!(has_met_all, "d{leader} leads a new history, but no founder has met all others");
@@ -276,30 +229,20 @@ impl World {
             self.add_history(Origin::Founded)
         });
         for (number, _) in accepted {
-            let has_successor = (0..HOSTS).any(|host| self.runs_successor(host, *number));
-            let had_given_way = self.directories[*number].may_give_way;
             let directory = &mut self.directories[*number];
-            directory.may_vouch |= has_successor || had_given_way;
             assert!(
                 !directory.has_had_leader || directory.history == Some(history),
                 "d{number} has changed its history"
             );
             directory.history = Some(history);
             directory.has_had_leader = true;
-            directory.is_confirmed = true;
-            directory.may_give_way = false;
-            directory.must_give_way = false;
             self.serving.insert(history, directory.settings.host);
-        }
-        if (0..HOSTS).any(|host| self.runs_successor(host, *leader)) {
-            self.count("times that a cluster ran on beside a successor");
         }
         Ok(())
     }
 
     async fn connect(&self, hosts: impl Iterator<Item = usize>, timeout: Duration) -> Option<Client> {
-        let addresses = hosts.map(|host| self.hosts.control_address(host));
-        Client::builder(addresses).token_file(&self.hosts.token_file).client_timeout(timeout).connect().await.ok()
+        self.hosts.client(&hosts.collect::<Vec<_>>(), timeout).await.ok()
     }
 
     /// Labels each history that serves, and checks that a client of one member is answered from it.
@@ -475,11 +418,11 @@ impl Witness {
     }
 }
 
-async fn run_seed(seed: u64, as_processes: bool) -> BTreeMap<&'static str, usize> {
+async fn run_seed(seed: u64, mode: Mode) -> BTreeMap<&'static str, usize> {
     let root = temp_root();
     let mut world = World {
         rng: Rng::new(seed),
-        hosts: Hosts::new(as_processes, root.path()),
+        hosts: Hosts::new(mode, root.path()),
         root,
         directories: Vec::new(),
         running: BTreeMap::new(),
@@ -504,19 +447,23 @@ async fn run_seed(seed: u64, as_processes: bool) -> BTreeMap<&'static str, usize
     std::mem::take(&mut world.counts)
 }
 
-/// Runs several seeds at a time, since they mostly wait. `HISTORY_SEEDS=FIRST-LAST` chooses others.
-async fn run_seeds(count: u64, as_processes: bool) -> BTreeMap<&'static str, usize> {
+/// Returns the first `count` seeds, unless `HISTORY_SEEDS=FIRST-LAST` chooses others.
+fn seeds(count: u64) -> RangeInclusive<u64> {
     let chosen = std::env::var("HISTORY_SEEDS").unwrap_or_else(|_| format!("1-{count}"));
     let (first, last) = chosen.split_once('-').expect("the seeds should be a range");
-    let seeds = first.parse().expect("a seed should be a number")..=last.parse().expect("a seed should be a number");
-    let mut results = futures_util::stream::iter(seeds).map(|seed| run_seed(seed, as_processes)).buffer_unordered(4);
+    first.parse().expect("a seed should be a number")..=last.parse().expect("a seed should be a number")
+}
+
+/// Runs several seeds at a time, since they mostly wait.
+async fn run_seeds(count: u64, mode: Mode) -> BTreeMap<&'static str, usize> {
+    let mut results = futures_util::stream::iter(seeds(count)).map(|seed| run_seed(seed, mode)).buffer_unordered(4);
     let mut total = BTreeMap::new();
     while let Some(counts) = results.next().await {
         for (what, count) in counts {
             *total.entry(what).or_default() += count;
         }
     }
-    println!("seeds {chosen}: {total:#?}");
+    println!("seeds {:?}: {total:#?}", seeds(count));
     total
 }
 
@@ -524,12 +471,12 @@ async fn run_seeds(count: u64, as_processes: bool) -> BTreeMap<&'static str, usi
 #[ignore = "real time"]
 async fn no_client_is_answered_from_another_history_by_embedded_nodes() {
     raft_tui::util::process::raise_open_file_limit();
-    let counts = run_seeds(12, false).await;
-    assert_eq!(counts.len(), 11, "each situation should occur");
+    let counts = run_seeds(12, Mode::Embedded).await;
+    assert_eq!(counts.len(), 10, "each situation should occur");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "real time"]
 async fn no_client_is_answered_from_another_history_by_processes() {
-    assert!(run_seeds(3, true).await.contains_key("clients answered from their history"));
+    assert!(run_seeds(3, Mode::Processes).await.contains_key("clients answered from their history"));
 }
