@@ -20,8 +20,8 @@ The node may be running or stopped. See docs/operating/backup.md.";
 
 #[derive(Clone, Debug, Args)]
 pub struct UnblockArguments {
-    /// The file to delete
-    #[arg(value_name = "FILE")]
+    /// The name of the file to delete
+    #[arg(value_name = "NAME")]
     blocker: Blocker,
 
     /// Data directory of the node

@@ -259,7 +259,7 @@ fn other_uses_of_a_replaced_directory_say_that_it_was_replaced() {
     hosts.running.remove(&2);
 
     let peers = [1, 2, 3].map(|host| format!("{host}={}", hosts.peer_address(host))).join(",");
-    let check = format!("node --check --id 2 -d d2 --peers {peers} --control {}", hosts.control_address(2));
+    let check = format!("node --check --id 2 -d d2 --peers {peers} --listen {}", hosts.peer_address(2));
     for command in [&check, "recover -d d2 --as-only-member --yes"] {
         let output = hosts.shell.run(&format!("raft-tui {command}"));
         assert!(output.code == 0 && output.text.contains("was restored or recovered as the one at"), "{output:?}");

@@ -54,7 +54,7 @@ fn last_node_with_acknowledged_writes_halts_to_preserve_them() {
     until("check is CRITICAL", || (exit_code_of_check(&cluster) == Some(2)).then_some(()));
     let (code, stderr) = intact.run_to_exit(&[]);
     assert!(
-        code == Some(70) && stderr.contains("is committed here") && stderr.contains("/halted"),
+        code == Some(70) && stderr.contains("is committed here") && stderr.contains("unblock halted --data-dir"),
         "{code:?}: {stderr}"
     );
 
