@@ -24,6 +24,12 @@ pub(crate) fn secrets(text: &str) -> String {
     secrets_and(text, &[])
 }
 
+/// Like [`secrets`], but hides each URL as a whole, because any part of it may be a password.
+pub(crate) fn secrets_and_urls(text: &str) -> String {
+    let words: Vec<_> = text.split(' ').map(|word| if word.contains("://") { HIDDEN } else { word }).collect();
+    secrets(&words.join(" "))
+}
+
 /// Like [`secrets`], but also hides the values of the fields with these `names`.
 pub(crate) fn secrets_and(text: &str, names: &[&str]) -> String {
     // The tokens of Nomad and Consul are UUIDs, as are the IDs of their servers.

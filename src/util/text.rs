@@ -360,7 +360,7 @@ fn push_byte(out: &mut String, byte: u8) {
 }
 
 /// Returns whether a character is visible and doesn't affect the surrounding text.
-fn is_visible(c: char) -> bool {
+pub(crate) fn is_visible(c: char) -> bool {
     if c.is_ascii() {
         return !c.is_ascii_control();
     }

@@ -14,9 +14,9 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-use super::{HookCall, print};
+use super::HookCall;
 use crate::util::durable::{self, NewFile};
-use crate::util::text::{clip, sanitize};
+use crate::util::text::{clip, sanitize, sanitize_str};
 use crate::util::{input, redact};
 
 /// The time limit for a hook to inject its fault. Undoing the fault has the same limit.
@@ -67,7 +67,8 @@ impl HookLease {
 
     /// Starts the hook and waits until it prints `ready`.
     pub(in crate::drill) async fn start(&mut self) -> Result<(), String> {
-        let child = spawn(&self.journal, &self.call.run, Stdio::piped)?;
+        let child = spawn(&self.journal, &self.call.run, Stdio::piped)
+            .map_err(|problem| format!("the hook's `run` {problem}"))?;
         let output = self.child.insert(child).stdout.as_mut().expect("the output is piped");
         let mut lines = BufReader::new(output.take(OUTPUT_BYTES_MAX)).split(b'\n');
         let ready = async {
@@ -79,7 +80,7 @@ impl HookLease {
             Ok(None) => "exited without printing `ready`".to_owned(),
             Err(_) => format!("did not print `ready` within {} s", HOOK_TIMEOUT.as_secs()),
         };
-        Err(failure(&self.journal, 0, &self.call.run, &problem))
+        Err(failure(&self.journal, 0, "run", &problem))
     }
 
     /// Closes the hook's standard input, which tells it to undo its fault. Returns whether the hook
@@ -114,25 +115,30 @@ pub(in crate::drill) async fn try_undo(call: &HookCall, journal: &Path) -> Resul
     // Without the directory, only the command's error message is lost.
     let _ = durable::create_dir_all(durable::parent(journal));
     let logged = fs::metadata(journal.with_extension("log")).map_or(0, |log| log.len() as usize);
-    let result = wait_or_kill(spawn(journal, &call.undo, Stdio::null)?).await;
-    result.map_err(|problem| failure(journal, logged, &call.undo, &problem))
+    let result = match spawn(journal, &call.undo, Stdio::null) {
+        Ok(child) => wait_or_kill(child).await,
+        Err(problem) => Err(problem),
+    };
+    result.map_err(|problem| failure(journal, logged, "undo", &problem))
 }
 
 /// Spawns a command. Its stderr goes to a file, because a pipe would break if the console died.
 fn spawn(journal: &Path, arguments: &[String], stdio: fn() -> Stdio) -> Result<Child, String> {
-    let (program, rest) = arguments.split_first().ok_or("the command is empty")?;
+    let (program, rest) = arguments.split_first().ok_or("is empty")?;
     let log = File::options().create(true).append(true).open(journal.with_extension("log"));
     let log = log.map_or_else(|_| Stdio::null(), Stdio::from);
     let spawned = Command::new(program).args(rest).process_group(0).stdin(stdio()).stdout(stdio()).stderr(log).spawn();
-    spawned.map_err(|error| format!("cannot start `{}`: {error}", print(arguments)))
+    spawned.map_err(|error| format!("cannot start `{}`: {error}", sanitize_str(program)))
 }
 
-/// Describes a failed command, with the last line that was logged after the first `logged` bytes.
-fn failure(journal: &Path, logged: usize, arguments: &[String], problem: &str) -> String {
+/// Describes the failure of the command `key`, with the last line that was logged after the first
+/// `logged` bytes. The text reaches the report, so it does not quote the command.
+fn failure(journal: &Path, logged: usize, key: &str, problem: &str) -> String {
     let log = fs::read(journal.with_extension("log")).unwrap_or_default();
     let last = log.get(logged..).unwrap_or_default().rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty());
-    let last = last.map_or_default(|line| format!(": {}", clip(&redact::secrets(&sanitize(line.trim_ascii())), 200)));
-    format!("`{}` {problem}{last}", print(arguments))
+    let last =
+        last.map_or_default(|line| format!(": {}", clip(&redact::secrets_and_urls(&sanitize(line.trim_ascii())), 200)));
+    format!("the hook's `{key}` {problem}{last}")
 }
 
 /// Waits for a command to succeed. Kills its process group on timeout.

@@ -248,15 +248,15 @@ fn needless_election(report: &DrillReport, step: &StepReport) -> Option<Advice> 
 }
 
 fn alert_advice(report: &DrillReport) -> Option<Advice> {
-    let AlertReport { run, within, after, .. } = report.alert.as_ref()?;
+    let AlertReport { within, after, .. } = report.alert.as_ref()?;
     let first = report.steps.first()?;
     let Some(after) = after else {
-        let evidence = format!("`{run}` reported no error within {}", duration(*within));
+        let evidence = format!("the alert did not fire within {}", duration(*within));
         return Some(advice("no-alert", evidence, "add an alert for this fault (docs/guide/incident.md)"));
     };
     (*after > first.duration).then(|| {
         let evidence = format!(
-            "`{run}` reported an error after {}, but the fault lasted only {}",
+            "the alert fired after {}, but the fault lasted only {}",
             duration(*after),
             duration(first.duration)
         );

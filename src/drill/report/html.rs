@@ -140,7 +140,7 @@ fn drill(report: &DrillReport) -> Document {
     }
     page.html("<div class=\"about\">\n");
     page.table(&[], text::circumstances(report).into_iter().map(|(label, value)| spans![label, plain(&value)]));
-    page.html("<details>\n<summary>The drill file as written</summary>\n");
+    page.html("<details>\n<summary>The drill file, without its commands</summary>\n");
     page.listing(&report.source);
     page.html("</details>\n</div>\n");
     page.html(chart::svg(report) + "\n");

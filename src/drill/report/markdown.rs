@@ -133,7 +133,7 @@ fn drill(page: &mut Document, report: &DrillReport) {
             ListItem::new(spans![plain(&advice.advice), " (", plain(&advice.evidence), "; rule ", advice.rule, ")"])
         }));
     }
-    page.paragraph(spans!["The drill file as written; the results above show which conditions applied:"]);
+    page.paragraph(spans!["The drill file, without its commands; the results above show which conditions applied:"]);
     page.listing(&report.source);
 }
 

@@ -121,7 +121,7 @@ pub(crate) struct DrillReport {
     pub notes: Vec<String>,
     /// The file name of the drill's recording, which is in the same directory as the report.
     pub recording: Option<String>,
-    /// The text of the drill file.
+    /// The text of the drill file, without its commands, URLs and comments.
     pub source: String,
     /// Whether any fault may have reached the cluster.
     #[serde(skip)]
@@ -269,8 +269,6 @@ pub(crate) struct GuessReport {
 /// Whether monitoring detected the first fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct AlertReport {
-    /// The shell command that was polled.
-    pub run: String,
     /// The time within which the alert had to fire.
     #[serde(rename = "within_us", with = "micros")]
     pub within: Duration,
@@ -426,7 +424,7 @@ impl DrillReport {
             advice: Vec::new(),
             notes: Vec::new(),
             recording: None,
-            source: drill.source.split('\n').map(crate::util::redact::secrets).collect::<Vec<_>>().join("\n"),
+            source: drill.shared_source.clone(),
             has_injected: false,
         }
     }

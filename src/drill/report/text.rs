@@ -183,12 +183,12 @@ pub(super) fn condition(result: &ConditionResult) -> [Span; 2] {
 
 /// Describes whether monitoring detected the fault.
 pub(crate) fn alert(alert: &AlertReport) -> String {
-    let AlertReport { run, within, after, output } = alert;
+    let AlertReport { within, after, output } = alert;
     match after {
         Some(after) => {
-            format!("detected after {} by `{run}`: {}", duration(*after), output.as_deref().unwrap_or_default())
+            format!("detected after {}: {}", duration(*after), output.as_deref().unwrap_or_default())
         }
-        None => format!("not detected within {} by `{run}`", duration(*within)),
+        None => format!("not detected within {}", duration(*within)),
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use super::failures::cluster_fault;
 use super::lock::{DrillLock, already_running_message};
+use super::measurable::check_probes;
 use super::prompt::NO_TERMINAL;
 use super::{DrillSettings, Runner};
 use crate::diagnosis;
@@ -147,9 +148,11 @@ impl Runner<'_> {
         }
         self.check_health().await?;
         self.check_support().await?;
+        self.check_reported().await?;
         let view = self.session.latest();
         for command in self.check_steps(&view, self.settings.confirmed)? {
-            self.log(&format!("plan: {command}"));
+            // A command may hold a password, so it is shown to the user but stays out of the report.
+            self.timeline.print(self.now(), &format!("plan: {command}"));
         }
         self.confirm_production(&view.name).await
     }
@@ -173,6 +176,7 @@ impl Runner<'_> {
                 view.name
             ));
         }
+        check_probes(self.drill)?;
         if self.drill.clients == 0 {
             let store = if self.settings.lacks_store { &view.engine.name } else { self.session.commands.name() };
             let problem = format!("the drill's own clients cannot write to {store}");

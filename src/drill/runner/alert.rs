@@ -84,7 +84,7 @@ impl Runner<'_> {
             Ok(CommandResult::Failed(output) | CommandResult::CannotRun(output)) => output,
             Err(_) => "the command timed out".to_owned(),
         };
-        let reason = format!("`{}` reports an error before the first fault: {output}", alert.shown());
+        let reason = format!("the alert's command reports an error before the first fault: {output}");
         Err(Finding::new(DrillVerdict::Inconclusive, reason))
     }
 
@@ -94,8 +94,7 @@ impl Runner<'_> {
         let Some(mut alert) = self.drill.alert.clone() else { return Ok(()) };
         alert.within = alert.within.max(MIN_CLEAR_TIMEOUT);
         let reason = format!(
-            "`{}` still reports an error {} after the faults were healed",
-            alert.shown(),
+            "the alert's command still reports an error {} after the faults were healed",
             duration(alert.within)
         );
         let cleared = self.poll_during(poll_command(alert, self.settings.environment.clone(), true)).await?;
@@ -118,9 +117,9 @@ impl Runner<'_> {
         }
         self.report_alert().await.map_or(Ok(()), Err)?;
         match &self.report.alert {
-            Some(AlertReport { run, within, after: None, .. }) => {
+            Some(AlertReport { within, after: None, .. }) => {
                 let reason = format!(
-                    "monitoring did not detect the fault within {}: `{run}` reported no error",
+                    "monitoring did not detect the fault within {}: the alert's command reported no error",
                     duration(*within)
                 );
                 Err(Finding::new(DrillVerdict::Broke, reason))
@@ -133,23 +132,25 @@ impl Runner<'_> {
     /// run.
     pub(super) async fn report_alert(&mut self) -> Option<Finding> {
         let (alert, mut watch) = self.drill.alert.as_ref().zip(self.alert.take())?;
-        let run = alert.shown();
         let first_fault = self.report.steps.first().map_or(Duration::ZERO, |step| step.at);
         if !watch.task.is_finished() || self.sight.blind_spots_since(first_fault).iter().any(ends_drill) {
             self.report
                 .notes
-                .push(format!("the drill ended early, so it is unknown whether `{run}` detects the fault"));
+                .push("the drill ended early, so it is unknown whether monitoring detects the fault".to_owned());
             return None;
         }
         let change = (&mut watch.task).await.ok().flatten();
         let (after, output) = match change {
             Some(AlertChange { after, result: CommandResult::Failed(output) }) => (Some(after), Some(output)),
             Some(AlertChange { result: CommandResult::CannotRun(reason), .. }) => {
-                return Some(Finding::new(DrillVerdict::Inconclusive, format!("`{run}` could not run: {reason}")));
+                return Some(Finding::new(
+                    DrillVerdict::Inconclusive,
+                    format!("the alert's command could not run: {reason}"),
+                ));
             }
             _ => (None, None),
         };
-        self.report.alert = Some(AlertReport { run, within: alert.within, after, output });
+        self.report.alert = Some(AlertReport { within: alert.within, after, output });
         None
     }
 }

@@ -65,7 +65,10 @@ async fn output(
     }
     let stdout = if quoted == Quoted::AnyOutput { Stdio::piped() } else { Stdio::null() };
     let mut child = command.stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped()).spawn()?;
-    let secrets = secrets_given(environment);
+    let mut secrets = secrets_given(environment);
+
+    // A script may echo its command line. One without arguments holds no password.
+    secrets.extend(arguments.last().filter(|line| line.contains(' ')).cloned());
     let out = first_line(child.stdout.take(), &secrets);
     let err = first_line(child.stderr.take(), &secrets);
     let ended = async {
@@ -115,5 +118,5 @@ async fn first_line(pipe: Option<impl AsyncRead + Unpin>, secrets: &[String]) ->
     for secret in secrets {
         line = line.replace(secret, redact::HIDDEN);
     }
-    Some(clip(&redact::secrets(&line), OUTPUT_CELLS))
+    Some(clip(&redact::secrets_and_urls(&line), OUTPUT_CELLS))
 }

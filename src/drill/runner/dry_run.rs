@@ -89,7 +89,7 @@ fn plan(drill: &Drill) -> Vec<String> {
         lines.extend(list("  expect", &step.expect));
         lines.extend(list("  after", &step.after));
     }
-    lines.extend(drill.alert.iter().map(|alert| format!("alert: {}", alert.shown())));
+    lines.extend(drill.alert.iter().map(|alert| format!("alert: must fire within {}", exact_duration(alert.within))));
     lines
 }
 
@@ -106,6 +106,7 @@ fn reason_to_spare(view: &ClusterView, id: NodeId) -> Option<String> {
 impl Runner<'_> {
     async fn rehearse(&mut self, result: &mut DryRun, tried: &mut BTreeSet<HookKind>) -> Result<(), Finding> {
         self.check_requirements()?;
+        self.check_reported().await?;
         let health = self.check_health().await;
         let view = self.session.latest();
         let is_whole = health.is_ok();
@@ -121,7 +122,12 @@ impl Runner<'_> {
         }
         for probe in &self.drill.probes {
             let ran = self.poll_during(probes::run_once(probe, &self.settings.environment)).await?;
-            let status = if ran == CommandResult::Succeeded { ConditionStatus::Held } else { ConditionStatus::Failed };
+            let is_as_expected = match ran {
+                CommandResult::Succeeded => !self.drill.expects_steady_failure(probe.name),
+                CommandResult::Failed(_) => self.drill.expects_steady_failure(probe.name),
+                CommandResult::CannotRun(_) => false,
+            };
+            let status = if is_as_expected { ConditionStatus::Held } else { ConditionStatus::Failed };
             result.add(status, probes::describe(probe.name, &ran));
         }
         if self.drill.alert.is_some() {

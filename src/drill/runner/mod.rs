@@ -14,6 +14,7 @@ pub mod command;
 pub(crate) mod dry_run;
 mod failures;
 mod lock;
+mod measurable;
 mod poll;
 mod probes;
 pub mod progress;
@@ -97,7 +98,7 @@ pub(crate) struct DrillSettings {
     pub connection_flags: String,
     /// Whether the engine has no key-value store for the drill's clients.
     pub lacks_store: bool,
-    /// The context's probes, for a drill that defines none.
+    /// The context's probes, which run beside the drill's own.
     pub probes: Vec<ApplicationProbe>,
     /// Whether the user allows disruptive faults and membership changes on an attached cluster.
     pub confirmed: bool,
@@ -194,9 +195,6 @@ async fn adapt(drill: &Drill, session: &Session, settings: &DrillSettings) -> (D
     drill.add_probes(&settings.probes);
     if settings.lacks_store || !machine::is_default(session.commands) {
         drill.drop_clients();
-    }
-    if settings.lacks_store {
-        drill.require_steady_probes();
     }
     let notes = drill.adapt_to(&*session.settled(settings.request_timeout).await);
     (drill, notes)
@@ -366,38 +364,52 @@ impl<'a> Runner<'a> {
     }
 
     async fn measure_baseline(&mut self) -> Result<(), Finding> {
-        if self.drill.clients == 0 {
-            return self.watch(self.now() + self.drill.baseline, &mut [], false).await;
-        }
         let mut details = String::new();
         for _ in 0..MAX_BASELINE_ATTEMPTS {
             let began = self.now();
-            let middle = began + whole_micros(self.drill.baseline / 2);
-            let until = began + self.drill.baseline;
-            self.watch(until, &mut [], false).await?;
-            let now = self.now();
-            if let Some(spot) = self.sight.blind_spots_since(began).into_iter().find(BlindSpot::is_long) {
-                details = spot.reason;
-                continue;
-            }
-            let (first, second, metrics) = {
-                let ledger = self.clients.ledger();
-                let half = |from, to| ledger.writes_between(from, to).0;
-                let metrics = ledger.metrics_in_window(began, began, now);
-                (half(began, middle), half(middle + Duration::from_micros(1), until), metrics)
-            };
-            self.report.baseline = Some(Baseline {
-                writes_per_second: per_second(metrics.writes.unwrap_or(0), now.saturating_sub(began)),
-                p50: metrics.p50,
-                p99: metrics.p99,
-            });
-            if metrics.failed_writes == 0 && first.min(second) > 0 && first.max(second) <= 4 * first.min(second) {
-                return Ok(());
-            }
-            details =
-                format!("{first} writes in its first half, {second} in the second, {} failed", metrics.failed_writes);
+            self.watch(began + self.drill.baseline, &mut [], false).await?;
+
+            let unsteady = self.unsteady_clients(began).or_else(|| self.unsteady_probe(began));
+            let Some(reason) = unsteady else { return Ok(()) };
+            details = reason;
         }
         Err(Finding::new(DrillVerdict::Inconclusive, format!("the baseline was not steady: {details}")))
+    }
+
+    /// Records the clients' baseline since `began`. Says why it is not steady, if it is not.
+    fn unsteady_clients(&mut self, began: Duration) -> Option<String> {
+        if self.drill.clients == 0 {
+            return None;
+        }
+        if let Some(spot) = self.sight.blind_spots_since(began).into_iter().find(BlindSpot::is_long) {
+            return Some(spot.reason);
+        }
+
+        let now = self.now();
+        let middle = began + whole_micros(self.drill.baseline / 2);
+        let ledger = self.clients.ledger();
+        let first = ledger.writes_between(began, middle).0;
+        let second = ledger.writes_between(middle + Duration::from_micros(1), began + self.drill.baseline).0;
+        let metrics = ledger.metrics_in_window(began, began, now);
+        drop(ledger);
+        self.report.baseline = Some(Baseline {
+            writes_per_second: per_second(metrics.writes.unwrap_or(0), now.saturating_sub(began)),
+            p50: metrics.p50,
+            p99: metrics.p99,
+        });
+
+        let is_even = first.min(second) > 0 && first.max(second) <= 4 * first.min(second);
+        if is_even && metrics.failed_writes == 0 {
+            return None;
+        }
+        Some(format!("{first} writes in its first half, {second} in the second, {} failed", metrics.failed_writes))
+    }
+
+    /// Names a probe that has failed since `began`. Its later failures could not be put down to a fault.
+    fn unsteady_probe(&self, began: Duration) -> Option<String> {
+        let mut must_work = self.probes.iter().filter(|probe| !self.drill.expects_steady_failure(probe.name));
+        let failed = must_work.find(|probe| probe.has_failed_since(began))?;
+        Some(format!("probe {} failed without any fault", failed.name))
     }
 
     /// Undoes all changes, checks the client history, and completes the report.
@@ -405,7 +417,7 @@ impl<'a> Runner<'a> {
         let was_admitted = self.clients.ledger().totals().ok > 0 || !self.report.steady_before.is_empty();
         self.progress.set_question(None);
         self.send_undo_operations().await;
-        self.restore_members().await;
+        let restored = self.restore_members().await;
         self.report_alert().await;
         self.progress.set_activity("checking recovery and the client history");
         let mut finding = match result {
@@ -413,6 +425,7 @@ impl<'a> Runner<'a> {
             Err(finding) => finding,
         };
         let is_complete = matches!(finding.verdict, DrillVerdict::Held | DrillVerdict::Broke);
+        finding = finding.or_worse(restored);
         if !is_complete {
             self.abort.disable();
         }
@@ -504,14 +517,14 @@ impl<'a> Runner<'a> {
             self.report.notes.push(reason.clone());
             return Finding::new(DrillVerdict::Inconclusive, reason);
         }
-        match history {
-            Ok(keys @ 1..) => {
-                self.report
-                    .notes
-                    .push(format!("the linearizability check timed out for {}", counted(keys, "key", "keys")));
-            }
-            _ if totals.ok > 0 => self.report.linearizable = Some(true),
-            _ => {}
+        if let Ok(keys @ 1..) = history {
+            let keys = counted(keys, "key", "keys");
+            let reason = format!("the linearizability check gave up on {keys}: lower `clients` or `rate` under [load]");
+            self.report.notes.push(reason.clone());
+            return Finding::new(DrillVerdict::Inconclusive, reason);
+        }
+        if totals.ok > 0 {
+            self.report.linearizable = Some(true);
         }
         if totals.ok < MIN_OPERATIONS {
             return Finding::new(DrillVerdict::Inconclusive, format!("only {} operations succeeded", totals.ok));

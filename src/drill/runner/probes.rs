@@ -101,6 +101,10 @@ impl RunningProbe {
         Some(last.is_ok)
     }
 
+    pub(super) fn has_failed_since(&self, since: Duration) -> bool {
+        self.runs.iter().any(|run| run.began >= since && !run.is_ok)
+    }
+
     /// Returns whether the probe worked at `then`, and now fails or hangs.
     pub(super) fn is_worse_than(&self, then: Duration, now: Duration) -> bool {
         let was_ok = self.runs.iter().rfind(|run| run.ended <= then).is_some_and(|run| run.is_ok);

@@ -132,6 +132,9 @@ fn verdict(report: &StepReport, blind_spots: &[BlindSpot]) -> Finding {
             format!("`{}` could not be evaluated{cause}", result.condition),
         );
     }
+    if report.writes_resumed == Some(false) {
+        return Finding::new(DrillVerdict::Broke, "writes did not work again after the faults had healed");
+    }
     if report.target_reads == Some(0) {
         return Finding::new(DrillVerdict::Inconclusive, "the target answered no read, so none could be found stale");
     }

@@ -155,9 +155,10 @@ fn restores(undo: &MemberOperation, before: &Configuration, now: &Configuration)
 
 impl Runner<'_> {
     /// Restores the membership that an attached cluster had before the drill.
-    pub(super) async fn restore_members(&mut self) {
+    pub(super) async fn restore_members(&mut self) -> Finding {
+        let mut finding = Finding::new(DrillVerdict::Held, "");
         if self.before.session.hosting != Hosting::Attached {
-            return;
+            return finding;
         }
         while let Some(change) = self.undo.member_changes.pop() {
             let members = self.session.status(self.settings.request_timeout).await.members.clone();
@@ -167,10 +168,8 @@ impl Runner<'_> {
                 }
                 // This change cannot be undone, so leave the changes before it in place too. For
                 // example, a `remove` may have relied on the `add` before it.
-                return self
-                    .report
-                    .notes
-                    .push(format!("`member {change}` cannot be undone, so the membership change remains"));
+                self.report.notes.push(format!("`member {change}` cannot be undone, so the membership change remains"));
+                break;
             };
             if !restores(&undo, &self.before.members, &members) {
                 continue;
@@ -189,7 +188,12 @@ impl Runner<'_> {
                     self.settings.connection_flags,
                     describe_response(&response)
                 ));
+                finding = Finding::new(
+                    DrillVerdict::Inconclusive,
+                    format!("`{text}` failed, which undoes a change of the drill"),
+                );
             }
         }
+        finding
     }
 }

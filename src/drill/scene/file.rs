@@ -10,7 +10,7 @@ use toml::Spanned;
 use super::aliases::Aliases;
 use crate::diagnosis::entries::Cell;
 use crate::drill::spec::condition::{ConditionError, DrillCondition, Subject, TimeQualifier};
-use crate::drill::spec::file::{DrillFileError, ParseResult, error_at};
+use crate::drill::spec::file::{DrillFileError, ParseResult, error_at, parse_label};
 use crate::drill::spec::names;
 use crate::drill::verify::evaluate::{EntryTest, Fact};
 use crate::model::grammar::Grammar;
@@ -122,10 +122,7 @@ struct StepTable {
 /// Validates a caption and collapses it to one line.
 fn parse_caption(text: &Text) -> ParseResult<String> {
     let at = text.span().start;
-    let line = text.get_ref().split_whitespace().collect::<Vec<_>>().join(" ");
-    if line.is_empty() || line != sanitize_str(&line) {
-        return error_at(at, "the text is empty or contains unprintable characters");
-    }
+    let line = parse_label(text, "the text is empty")?;
     Aliases::check_placeholders(&line).or_else(|message| error_at(at, message))?;
     Ok(line)
 }

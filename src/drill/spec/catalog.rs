@@ -105,11 +105,6 @@ pub(crate) fn suite(name: &str) -> Option<&'static Suite> {
     SUITES.iter().find(|suite| suite.name == name)
 }
 
-/// Returns the name of the built-in drill that has this TOML source.
-pub(crate) fn name_of(source: &str) -> Option<&'static str> {
-    DRILLS.iter().find(|(_, text)| *text == source).map(|(name, _)| *name)
-}
-
 /// Returns what a built-in drill can still show if probes take the place of its clients.
 pub(crate) fn hypothesis_without_clients(name: &str) -> Option<&'static str> {
     match name {

@@ -512,6 +512,20 @@ impl DrillCondition {
         }
     }
 
+    /// Returns the probe that the condition is about, if any.
+    pub(crate) const fn probe(&self) -> Option<ProbeName> {
+        match self.subject {
+            Some(Subject::Probe(name)) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Returns whether this is `probe NAME == ok`, or `!= failed`, which means the same.
+    pub(crate) fn expects_probe_to_work(&self) -> bool {
+        let names_ok = self.operand == Operand::Word("ok");
+        self.metric == Metric::Probe && names_ok == (self.comparison == Comparison::Equal)
+    }
+
     /// Returns an error if the condition can never be true in this cluster.
     pub(crate) fn check(&self, view: &ClusterView) -> Result<(), ConditionError> {
         let check_member = |subject: Option<Subject>| match subject {

@@ -11,7 +11,7 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use toml::Spanned;
 
-use super::condition::{ConditionError, DrillCondition, Subject, TimeQualifier};
+use super::condition::{ConditionError, DrillCondition, TimeQualifier};
 use super::fault::StepFault;
 use super::probe::{self, ApplicationProbe};
 use super::{Drill, ExpectedAlert, Start, names};
@@ -20,7 +20,7 @@ use crate::drill::verify::proof::FaultClaim;
 use crate::model::grammar::{self, Grammar};
 use crate::model::{Operation, values};
 use crate::raft::NodeId;
-use crate::util::text::{nearest, sanitize_str};
+use crate::util::text::{is_visible, nearest, sanitize_str};
 use crate::util::units::exact_duration;
 
 pub use super::Step;
@@ -414,18 +414,36 @@ fn alert(table: &AlertTable) -> ParseResult<ExpectedAlert> {
     Ok(ExpectedAlert { run, within: parse_duration(table.within.as_ref(), DEFAULT_ALERT_TIMEOUT, TTL_MIN, TTL_MAX)? })
 }
 
-fn question(text: &Text) -> ParseResult<String> {
-    let question = text.get_ref().trim();
-    if question.is_empty() || question != sanitize_str(question) {
-        return error_at(text.span().start, "a question is missing: write \"Who leads in 2 s? How many writes fail?\"");
+/// Parses a name, a question or a caption. `missing` is the message if it is empty.
+pub(crate) fn parse_label(text: &Text, missing: &str) -> ParseResult<String> {
+    let at = text.span().start;
+    let line = plain_line(text.get_ref());
+    if line.is_empty() {
+        return error_at(at, missing);
     }
-    Ok(one_line(question))
+    if let Some(character) = line.chars().find(|c| !is_visible(*c)) {
+        let code = u32::from(character);
+        return error_at(at, format!("the text has the unprintable character U+{code:04X}: remove it"));
+    }
+    Ok(line)
+}
+
+fn question(text: &Text) -> ParseResult<String> {
+    let question = parse_label(text, "a question is missing: write \"Who leads in 2 s? How many writes fail?\"")?;
+    Ok(one_line(&question))
+}
+
+/// Joins text into one line with ordinary spaces. Emoji lose their joiners and selectors, because
+/// terminals disagree about how wide those make them.
+fn plain_line(text: &str) -> String {
+    let text = text.replace(['\u{200d}', '\u{fe0e}', '\u{fe0f}'], "");
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Converts free text to one printable line. A leading `::` and any `##` are broken up or quoted,
 /// because CI systems interpret them as commands.
 pub(crate) fn one_line(text: &str) -> String {
-    let line = sanitize_str(&text.split_whitespace().collect::<Vec<_>>().join(" "));
+    let line = sanitize_str(&plain_line(text));
     let line = if line.contains("##") { line.replace('#', "# ") } else { line };
     if line.starts_with("::") { format!("\"{line}\"") } else { line }
 }
@@ -445,24 +463,30 @@ pub(crate) fn parse_probe(name: &str, at: usize, table: &ProbeTable) -> ParseRes
     })
 }
 
-/// Parses the probes, and checks that conditions refer only to defined probes.
 fn parse_probes(file: &DrillFile) -> ParseResult<Vec<ApplicationProbe>> {
-    let probes: Vec<_> = file
-        .probe
-        .iter()
-        .map(|(name, table)| parse_probe(name.get_ref(), name.span().start, table))
-        .collect::<ParseResult<_>>()?;
-    let steps = file.step.iter().map(Spanned::get_ref);
-    let in_steps = steps.flat_map(|step| step.when.iter().chain(&step.expect).chain(&step.after));
-    let drill = file.drill.get_ref();
-    for text in drill.steady_state.iter().flatten().chain(&drill.abort_if).chain(in_steps) {
-        if let Some(Subject::Probe(name)) = parse_condition(text)?.subject
-            && probes.iter().all(|probe| probe.name != name)
-        {
-            return error_at(text.span().start, format!("there is no probe `{name}`: define it under [probe.{name}]"));
+    file.probe.iter().map(|(name, table)| parse_probe(name.get_ref(), name.span().start, table)).collect()
+}
+
+/// Returns the text of a drill file for reports, which are passed around. Commands and URLs often
+/// hold a password, and so may a comment, which is why the file is printed anew.
+fn shared_source(text: &str) -> Result<String, toml::de::Error> {
+    const LEFT_OUT: &str = "(left out)";
+    let mut file: toml::Table = text.parse()?;
+
+    let leave_out = |table: &mut toml::Value| {
+        for key in ["run", "url"] {
+            if let Some(value) = table.get_mut(key) {
+                *value = LEFT_OUT.into();
+            }
         }
+    };
+    if let Some(alert) = file.get_mut("alert") {
+        leave_out(alert);
     }
-    Ok(probes)
+    if let Some(toml::Value::Table(probes)) = file.get_mut("probe") {
+        probes.iter_mut().for_each(|(_, probe)| leave_out(probe));
+    }
+    Ok(file.to_string())
 }
 
 fn default_steady_state() -> Vec<DrillCondition> {
@@ -482,13 +506,7 @@ pub(crate) fn parse(text: &str) -> Result<Drill, DrillFileError> {
     let probes = parse_probes(&file)?;
     let offset = file.drill.span().start;
     let table = file.drill.into_inner();
-    let name = table.name.get_ref().trim().to_owned();
-    if name.is_empty() || name != sanitize_str(&name) {
-        return error_at(
-            table.name.span().start,
-            format!("a drill needs a printable name, not `{}`", sanitize_str(table.name.get_ref())),
-        );
-    }
+    let name = parse_label(&table.name, "a drill needs a name")?;
     let max_faults = parse_number(table.max_faults.as_ref(), 1, 25)?;
     let steps: Vec<_> = (1..)
         .zip(&file.step)
@@ -523,9 +541,9 @@ pub(crate) fn parse(text: &str) -> Result<Drill, DrillFileError> {
         time_box: parse_duration(table.time_box.as_ref(), DEFAULT_TIME_BOX, TTL_MIN, TIME_BOX_MAX)?,
         max_faults,
         never: parse_never(&table.never)?,
-        has_default_steady_state: steady_state == default_steady_state(),
+        has_default_steady_state: table.steady_state.is_none(),
         steady_state,
-        source: text.to_owned(),
+        shared_source: shared_source(text)?,
         abort_if: parse_global_conditions(&table.abort_if)?,
         clients: parse_number(file.load.clients.as_ref(), DEFAULT_CLIENTS, CLIENTS_MAX)?,
         rate: parse_number(file.load.rate.as_ref(), DEFAULT_RATE, RATE_MAX)?,

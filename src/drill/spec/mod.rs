@@ -47,6 +47,7 @@ pub struct Drill {
     pub never: Vec<String>,
     /// The conditions that must hold before the first step and after the last step.
     pub steady_state: Vec<DrillCondition>,
+    /// Whether the file leaves `steady_state` out.
     pub has_default_steady_state: bool,
     /// The drill is aborted as soon as one of these conditions holds.
     pub abort_if: Vec<DrillCondition>,
@@ -65,8 +66,8 @@ pub struct Drill {
     /// The election timeout that the drill's time limits assume. If an external engine has a longer
     /// election timeout, the limits are scaled up.
     pub timed_for: Option<Duration>,
-    /// The text of the drill file.
-    pub source: String,
+    /// The text of the drill file, without its commands, URLs and comments.
+    pub shared_source: String,
 }
 
 /// An alert that monitoring must raise after the first fault.
@@ -76,13 +77,6 @@ pub struct ExpectedAlert {
     pub run: String,
     /// The time within which the alert must fire.
     pub within: Duration,
-}
-
-impl ExpectedAlert {
-    /// Returns the command as a report may show it: on one line, and without secrets.
-    pub(crate) fn shown(&self) -> String {
-        crate::util::redact::secrets(&file::one_line(&self.run))
-    }
 }
 
 /// When a step begins.

@@ -159,7 +159,6 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
             ],
         }),
         alert: Some(AlertReport {
-            run: "raft-tui check --expect 3".into(),
             within: Duration::from_secs(10),
             after: (verdict != DrillVerdict::Broke).then_some(Duration::from_millis(1_200)),
             output: (verdict != DrillVerdict::Broke).then(|| "CRITICAL <no leader>".into()),

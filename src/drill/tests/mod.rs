@@ -4,6 +4,7 @@ mod advice;
 mod disturbed;
 mod fixtures;
 mod ledger;
+mod probes;
 mod proof;
 mod real_time;
 mod reports;

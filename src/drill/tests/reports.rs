@@ -96,7 +96,7 @@ fn html_report_is_self_contained_and_escapes_text() {
     drill.timeline[0].text = hostile.into();
     drill.leaders[0].leader = Some(hostile.into());
     drill.advice[0].evidence = hostile.into();
-    drill.alert.as_mut().expect("the sample report should set this field").run = hostile.into();
+    drill.alert.as_mut().expect("the sample report should set this field").output = Some(hostile.into());
     let page = html::page(&SuiteReport::new(hostile.into(), vec![drill]));
     for never in ["<script", "</style><", "\u{202e}", "http:", "https:", "<link", "<img", "@import", "url("] {
         assert!(!page.contains(never), "{never}");

@@ -106,10 +106,7 @@ impl ConditionWatch {
 
     /// Watches a condition of `expect`. A probe that must work again by a deadline may not relapse.
     pub(crate) fn expectation(condition: DrillCondition, started: Duration) -> Self {
-        let expects_success = (condition.comparison == Comparison::Equal) == (condition.operand == Operand::Word("ok"));
-        let must_last = condition.metric == Metric::Probe
-            && expects_success
-            && matches!(condition.timing, TimeQualifier::Within(_));
+        let must_last = condition.expects_probe_to_work() && matches!(condition.timing, TimeQualifier::Within(_));
         Self { must_last, ..Self::new(condition, started) }
     }
 

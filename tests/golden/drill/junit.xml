@@ -17,7 +17,7 @@
     outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms), as the members reported it; the drill's clients needed 700ms to write again
     load     the clients sent 70 of the requested 100 requests per second, because each waits for its answer
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
+  alert: detected after 1.2s: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, linearizable; lost writes: 0
   safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</skipped>
@@ -39,7 +39,7 @@
     outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms), as the members reported it; the drill's clients needed 700ms to write again
     load     the clients sent 70 of the requested 100 requests per second, because each waits for its answer
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
+  alert: detected after 1.2s: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, linearizable; lost writes: 0
   safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</error>
@@ -62,7 +62,7 @@
   steady state after the drill
     ok       leaders == 1: 1
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
+  alert: detected after 1.2s: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, linearizable; lost writes: 0
   safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</failure>
@@ -85,7 +85,7 @@
   steady state after the drill
     FAILED   leaders == 1: 1
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: not detected within 10s by `raft-tui check --expect 3`
+  alert: not detected within 10s
   clients: ok 500, failed 1, unknown 2, linearizable; lost writes: 0
   safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</failure>
@@ -106,7 +106,7 @@
     outage   writes stopped 465ms (detect 400ms, elect 50ms, first commit 15ms), as the members reported it; the drill's clients needed 700ms to write again
     load     the clients sent 70 of the requested 100 requests per second, because each waits for its answer
   forecasts: 1 right, 0 wrong, 0 undecided
-  alert: detected after 1.2s by `raft-tui check --expect 3`: CRITICAL &lt;no leader&gt;
+  alert: detected after 1.2s: CRITICAL &lt;no leader&gt;
   clients: ok 500, failed 1, unknown 2, NOT linearizable; lost writes: 0
   safety: 12,345 checks covering 3 of 3 nodes
   advice: add one (4 voters need 3)</error>

@@ -142,7 +142,7 @@ fn failing_probe_aborts_drill_and_probe_processes_exit() {
     });
     let marker = staging.0.path("hanging-probe").display().to_string();
     let drill = staging.drill(&format!(
-        "steady_state = ['probe up == ok', 'probe down == failed', 'probe shop == ok']\nabort_if = ['probe shop == failed']\n{}\
+        "steady_state = ['probe up == ok', 'probe down == failed', 'probe hangs == failed']\nabort_if = ['probe shop == failed']\n{}\
          [probe]\nup.url = '{url}/up'\ndown.url = '{url}/down'\nhangs.run = 'tail -F {marker} | cat'\n\
          shop = {{ run = '! \"$PROGRAM\" status | grep isolate', timeout = '1m' }}",
         STEP.replace("1s", "1m")
@@ -161,7 +161,32 @@ fn failing_probe_aborts_drill_and_probe_processes_exit() {
         7,
         &["probe shop cannot run"],
     );
-    staging.expect(staging.drill(&format!("{STEP}after = ['probe shpo == ok']")), 78, &["there is no probe `shpo`"]);
+    staging.expect(staging.drill(&format!("{STEP}after = ['probe shpo == ok']")), 77, &["there is no probe `shpo`"]);
+}
+
+#[test]
+#[ignore = "real time"]
+fn probe_that_no_condition_names_still_decides_the_verdict() {
+    let staging = Staging::start();
+    let contexts = fs::read_to_string(staging.0.path("contexts.toml")).expect("the file should be readable");
+    let set_probe = |run: &str| {
+        let text = format!("{contexts}\n[contexts.staging.probe.shop]\nrun = '{run}'\ntimeout = '1m'\nevery = '50ms'");
+        fs::write(staging.0.path("contexts.toml"), text).expect("the file should be writable");
+    };
+    let step = STEP.replace("1s", "5s");
+    let own = format!("steady_state = ['leaders == 1']\n{step}[probe.own]\nrun = 'true'\ntimeout = '1m'");
+
+    // The application fails with the fault, and stays broken.
+    set_probe("\"$PROGRAM\" status | grep -q isolate && touch broken; test ! -e broken");
+    staging.expect(staging.drill(&own), 1, &["expected `probe shop == ok within 30s`"]);
+
+    // It fails now and then, without any fault.
+    set_probe("rmdir flaps || ! mkdir flaps");
+    staging.expect(staging.drill(&own), 7, &["probe shop failed without any fault"]);
+
+    // It fails only during the fault, about which the drill says nothing.
+    set_probe("! \"$PROGRAM\" status | grep isolate");
+    staging.expect(staging.drill(&own), 0, &["ok probe shop == ok", "ok probe own == ok"]);
 }
 
 #[test]
