@@ -7,9 +7,6 @@ use super::panels::drills::{ListedDrill, OwnDrills};
 use crate::drill::Drill;
 use crate::util::input;
 
-/// The most files that are read for the list, which opens on a key press.
-const FILES_MAX: usize = 200;
-
 /// Reads a drill file, or says what is wrong with it.
 pub(crate) type ReadDrill = fn(&Path) -> Result<Drill, String>;
 
@@ -37,17 +34,20 @@ pub(super) fn find(read_drill: ReadDrill) -> OwnDrills {
     names.sort();
 
     let mut own = OwnDrills::default();
-    for name in names.iter().take(FILES_MAX) {
+    for name in names.iter().filter(|name| is_meant_as_drill(name)) {
         match read(read_drill, name) {
             Ok(listed) => own.drills.push(listed),
-            // Most TOML files are something else, but a drill with a mistake must not just be missing.
-            Err(error) if is_meant_as_drill(name) => own.errors.push(error),
-            Err(_) => {}
+            Err(error) => own.errors.push(error),
         }
     }
     own
 }
 
+/// Most TOML files are something else, but a drill with a mistake must not just be missing.
 fn is_meant_as_drill(name: &str) -> bool {
-    input::read_text(Path::new(name), input::SETTINGS).is_ok_and(|text| text.contains("hypothesis"))
+    let Ok(text) = input::read(Path::new(name), input::SETTINGS) else {
+        // The reason shows when the file is read as a drill.
+        return true;
+    };
+    ["[drill]", "hypothesis", "fault ="].iter().any(|sign| text.lossy.contains(sign))
 }

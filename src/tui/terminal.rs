@@ -338,7 +338,10 @@ fn size_variable(name: &str) -> Option<u16> {
 fn enter() -> io::Result<()> {
     enable_raw_mode()?;
     IS_RAW.store(true, Ordering::SeqCst);
-    execute!(io::stdout(), EnterAlternateScreen, EnableBracketedPaste, Hide).inspect_err(|_| restore())
+
+    // Without an alternate screen, as in GNU screen, the shell's text would show through blank cells.
+    execute!(io::stdout(), EnterAlternateScreen, Clear(ClearType::All), EnableBracketedPaste, Hide)
+        .inspect_err(|_| restore())
 }
 
 /// Returns the width of standard output, if it is a terminal that can erase rows.
@@ -370,7 +373,11 @@ pub fn restore() {
             // A terminal without a stack of titles is left with none, instead of with a state that has passed.
             let _ = write!(out, "\x1b]2;\x1b\\{RESTORE_TITLE}");
         }
-        let _ = execute!(out, ResetColor, DisableBracketedPaste, LeaveAlternateScreen, Show);
+
+        // Without an alternate screen, the picture stays, and the prompt belongs below it.
+        let last_row = size().map_or(0, |(_, height)| height.saturating_sub(1));
+        let _ = queue!(out, ResetColor, MoveTo(0, last_row), Clear(ClearType::CurrentLine));
+        let _ = execute!(out, DisableBracketedPaste, LeaveAlternateScreen, Show);
         let _ = out.flush();
         let _ = disable_raw_mode();
     }
