@@ -119,12 +119,15 @@ pub enum AlarmKind {
     Meeting { absent: Vec<NodeId> },
     /// A node does not serve, because a successor of its cluster has answered at this peer address.
     Superseded { address: String },
-    /// Such a node answers at `address`, and the session's cluster is its successor. The node id in
+    /// A node of the cluster that the session's has replaced answers at `address`. The node id in
     /// this alarm has no meaning.
-    Predecessor { address: String },
-    /// What the node of one of the last two alarms knows about the successor. `is_member` is set for
-    /// the first.
+    Predecessor { address: String, has_given_way: bool },
+    /// What a node that has given way knows about the successor. `is_member` is set if the node
+    /// belongs to the session's cluster.
     Succession { facts: Box<Succession>, is_member: bool },
+    /// A node of a successor of the session's cluster answers at `address`. The node id in this
+    /// alarm has no meaning.
+    Successor { address: String },
     /// A node that was restored from a backup, and whose cluster has had no leader since, answers at
     /// `address`. The node id in this alarm has no meaning.
     UnusedRestore { address: String },
@@ -140,7 +143,11 @@ impl AlarmKind {
             Self::Certificate | Self::CertificateExpiry => "certificate",
             Self::Identity => "identity",
             Self::Address => "address",
-            Self::Settings | Self::OtherCluster { .. } | Self::UnusedRestore { .. } => "settings",
+            Self::Settings
+            | Self::OtherCluster { .. }
+            | Self::UnusedRestore { .. }
+            | Self::Successor { .. }
+            | Self::Predecessor { has_given_way: false, .. } => "settings",
             Self::Meeting { .. } => "meeting",
             Self::Superseded { .. } | Self::Predecessor { .. } | Self::Succession { .. } => "superseded",
             Self::Diverged { .. } => "diverged",
@@ -170,7 +177,10 @@ impl AlarmKind {
 
     /// Whether the alarm is about a cluster from which the session's comes, or one that comes from it.
     pub(crate) const fn is_about_relative(&self) -> bool {
-        matches!(self, Self::Predecessor { .. } | Self::Succession { .. } | Self::UnusedRestore { .. })
+        matches!(
+            self,
+            Self::Predecessor { .. } | Self::Succession { .. } | Self::Successor { .. } | Self::UnusedRestore { .. }
+        )
     }
 
     /// Whether the cluster refuses all writes while the alarm lasts.

@@ -16,6 +16,7 @@ use super::metrics::Latency;
 use super::native_report::RunState;
 use super::node_view::{ConnectFailure, NodeView};
 use super::operation::{self, LinkRule, Links, Pace};
+use super::origin::{Origin, Replacement};
 use super::safety::SafetyView;
 use crate::raft::{Configuration, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime, UnixTime, micros, optional_micros};
@@ -216,6 +217,12 @@ pub struct ClusterView {
     /// What the table of signals has covered, or `None` if the session has no such table.
     #[serde(skip)]
     pub coverage: Option<Arc<Coverage>>,
+    /// What identifies the cluster's data, once a member has said.
+    #[serde(skip)]
+    pub origin: Option<Origin>,
+    /// Why a recent `check` found other data than the one before it.
+    #[serde(skip)]
+    pub replacement: Option<Replacement>,
 }
 
 /// A session's hosting mode and permissions.
@@ -300,6 +307,8 @@ impl Default for ClusterView {
             doubts: BTreeMap::new(),
             rules: None,
             coverage: None,
+            origin: None,
+            replacement: None,
         }
     }
 }

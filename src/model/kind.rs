@@ -286,6 +286,8 @@ kinds! {
     /// A member fails its own health check.
     Unhealthy: "unhealthy", None, SideEffect, Measured, Subject, "{} passes its health check again";
 
+    /// Since the last `check`, the data was replaced, or the endpoints lead elsewhere.
+    Replaced: "replaced", None, Risk, Clear, Cluster, "the replacement of the data is no longer recent";
     /// The leader changes often.
     Elections: "elections", None, Risk, Measured, Subject, "the leadership is stable again";
     /// A node's alarm about a data directory, TLS, an identity or an address.

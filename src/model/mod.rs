@@ -99,6 +99,7 @@ pub mod narrate;
 pub mod native_report;
 pub mod node_view;
 pub mod operation;
+pub mod origin;
 mod pace;
 mod pod;
 pub mod policy;

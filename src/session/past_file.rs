@@ -15,8 +15,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const BYTES_MAX: u64 = 2 << 20;
-/// The number of clusters that are remembered. The files that were written longest ago go first.
-const FILES_MAX: usize = 64;
+/// The number of files that are kept, up to two for each cluster. Those written longest ago go first.
+const FILES_MAX: usize = 128;
 const PREFIX: &str = "past-";
 
 /// Makes the name of each partial file unique within this process.

@@ -62,7 +62,9 @@ pub use super::shutdown::ShutdownSignal;
 use super::shutdown::{RUNTIME_SHUTDOWN_TIMEOUT, shutdown_on_signal};
 use crate::engine::native::Spec;
 use crate::engine::{self, AttachSpec, native};
+use crate::model::origin::{KnownOrigin, Replacement};
 use crate::model::{Access, ClusterView, Condition, Limits, Operation, RefusalCode, Refused, values};
+use crate::session::past_file::PastFile;
 use crate::session::{ClusterError, FaultDuration, Guard, Session};
 use crate::transport::net::RECONNECT_INTERVAL;
 use crate::util::units;
@@ -153,6 +155,15 @@ impl Endpoints {
     /// Returns whether the target cluster runs an external engine.
     fn is_foreign(&self) -> bool {
         self.resolve().is_ok_and(|target| target.is_foreign())
+    }
+
+    fn origin_file(&self) -> Option<PastFile> {
+        self.resolve().ok()?.origin_file()
+    }
+
+    /// Returns what a `check` of this cluster has recently warned about, so that other commands agree.
+    fn recent_replacement(&self, view: &ClusterView) -> Option<Replacement> {
+        self.origin_file()?.load::<KnownOrigin>().recent_replacement(view.unix_time)
     }
 
     /// Returns the same flags without `--group`.
@@ -443,7 +454,7 @@ impl Headless {
             (Self::Why(arguments), Some(outage)) => why::explain_outage(outage, arguments, out),
             (Self::Check(arguments), Some(outage)) => check::report_outage(outage, arguments, out),
             (Self::Check(arguments), None) if error.is::<UnreachableError>() || !arguments.sysexits => {
-                check::CheckResult::unknown(&super::errors::with_causes(&error), arguments).write(arguments.output, out)
+                check::CheckResult::unknown(&super::errors::with_causes(&error), arguments).write(arguments, out)
             }
             _ => Err(error),
         }
@@ -501,7 +512,9 @@ impl Headless {
                 Self::Watch(arguments) => {
                     until_stdout_closes(watch::run(session, arguments, out, &end), Exit::Success).await
                 }
-                Self::Check(arguments) => check::run(session, endpoints.groups()?, arguments, out).await,
+                Self::Check(arguments) => {
+                    check::run(session, endpoints.groups()?, endpoints.origin_file(), arguments, out).await
+                }
                 Self::Submit(arguments) => submit::submit(session, arguments, out, err).await,
                 Self::Read(arguments) => submit::read(session, arguments, out, err).await,
                 Self::Ctl(arguments) => ctl::run(session, arguments, &script.unwrap_or_default(), out, err, &end).await,

@@ -55,12 +55,13 @@ pub async fn run(
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let observing = arguments.observer().observe(&session, groups);
-    let observation = match terminal::erasable_width() {
+    let mut observation = match terminal::erasable_width() {
         Some(columns) if arguments.output.output == Output::Table => {
             with_preview(&session, observing, Preview { out, columns, rows: 0 }).await?
         }
         _ => observing.await,
     };
+    observation.view.replacement = arguments.endpoints.recent_replacement(&observation.view);
     write(&observation.view, &observation.diagnose(), arguments.output.output, out)?;
     if !is_reached(&observation.view) {
         return Err(UnreachableError::timed_out(&observation.view).into());

@@ -69,7 +69,7 @@ pub async fn run(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let observer = Observer::new(arguments.endpoints.timeout_or_default(), arguments.limits.limits());
-    let Observation { view, groups } = if arguments.about.is_empty() {
+    let Observation { mut view, groups } = if arguments.about.is_empty() {
         let mut announce = || {
             let _ = writeln!(err, "watching for up to {}, to catch brief faults", duration(WHY_WATCH));
         };
@@ -77,6 +77,7 @@ pub async fn run(
     } else {
         observer.observe(&session, None).await
     };
+    view.replacement = arguments.endpoints.recent_replacement(&view);
     let topic = match (arguments.topic(&view), &arguments.about[..]) {
         (Ok(topic), _) => topic,
         (Err(_), [word]) if view.nodes.iter().any(|node| node.label.is_some()) => {

@@ -38,6 +38,7 @@ use crate::session::past_file::PastFile;
 use crate::transport::address;
 use crate::transport::address::Purpose;
 use crate::transport::tls::Tls;
+use crate::util::redact::without_login;
 use crate::util::text::is_safe;
 use crate::util::url::Url;
 use contexts::{AccessArg, ClusterContext, ContextsFile, TargetError};
@@ -148,6 +149,19 @@ pub struct ClusterTarget {
     pub cluster: ClusterContext,
     /// The name of the context that was used, if any.
     pub context: Option<String>,
+}
+
+struct SortedEndpoints {
+    scheme: Option<String>,
+    addresses: Vec<String>,
+}
+
+/// Returns the file that keeps something between runs, unless the user has turned that off.
+fn state_file(name: &str) -> Option<PastFile> {
+    if env::var_os(NO_PAST_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0") {
+        return None;
+    }
+    Some(PastFile::new(&crate::util::settings::state_dir()?, name))
 }
 
 /// Selects a token from a file that contains several.
@@ -319,16 +333,44 @@ impl ClusterTarget {
 
     /// Returns the file for this cluster's readings, unless the user has turned it off.
     pub(super) fn past_file(&self) -> Option<PastFile> {
-        if env::var_os(NO_PAST_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0") {
+        let SortedEndpoints { scheme, addresses } = self.sorted_endpoints();
+        state_file(&format!("{scheme:?} {addresses:?} {:?} {:?}", route::flags(&self.cluster), self.cluster.group))
+    }
+
+    /// Returns the file in which `check` remembers this cluster's origin. A `lab:` is always new,
+    /// and a stream may be deleted and created again.
+    pub(super) fn origin_file(&self) -> Option<PastFile> {
+        if self.lab().is_some() || self.cluster.group.is_some() {
             return None;
         }
+        state_file(&format!("origin of {}", self.description()))
+    }
+
+    /// Returns the endpoints, the route and the group, which tell this cluster from any other.
+    /// Nothing is looked up for that, and it has no password.
+    pub(super) fn description(&self) -> String {
+        let SortedEndpoints { scheme, addresses } = self.sorted_endpoints();
+        let mut text = scheme.map_or_default(|scheme| format!("{scheme}://")) + &addresses.join(",");
+
+        // The same address can lead to another cluster on each route.
+        let ClusterContext { proxy, kube, kube_context, group, .. } = &self.cluster;
+        let kube_config = kube.as_ref().and_then(|_| env::var("KUBECONFIG").ok());
+        let proxy = proxy.as_ref().map(|url| without_login(&url.0));
+        let parts = [("proxy", &proxy), ("kube", kube), ("in", kube_context), ("of", &kube_config), ("group", group)];
+        for (word, value) in parts {
+            if let Some(value) = value {
+                text = format!("{text} {word} {value}");
+            }
+        }
+        text
+    }
+
+    fn sorted_endpoints(&self) -> SortedEndpoints {
         // Only the first address of a list needs a scheme, so it must not decide their order.
         let list = self.cluster.endpoints.join(",");
-        let scheme = Url::split(&list).scheme;
-        let mut endpoints: Vec<_> = list.split(',').map(|it| Url::split(it).rest).collect();
-        endpoints.sort_unstable();
-        let name = format!("{scheme:?} {endpoints:?} {:?} {:?}", route::flags(&self.cluster), self.cluster.group);
-        Some(PastFile::new(&crate::util::settings::state_dir()?, &name))
+        let mut addresses: Vec<_> = list.split(',').map(|it| Url::split(it).address.to_owned()).collect();
+        addresses.sort_unstable();
+        SortedEndpoints { scheme: Url::split(&list).scheme.map(str::to_owned), addresses }
     }
 
     /// Like [`Self::spec`], with a time limit for listing pods.

@@ -103,7 +103,7 @@ fn check_json_reports_lease_reads_on_any_node() {
     let mut view = healthy(3);
     view.nodes[1].environment.lease_reads = true;
     let mut out = Vec::new();
-    evaluate(&view, &CheckArguments::default()).write(CheckOutput::Json, &mut out).unwrap();
+    evaluate(&view, &CheckArguments::default()).write(&printing(CheckOutput::Json), &mut out).unwrap();
     assert_eq!(serde_json::from_slice::<serde_json::Value>(&out).unwrap()["lease_reads"], true);
 }
 
@@ -123,12 +123,12 @@ fn check_json_matches_golden_files() {
     ];
     for (name, verdict, exit) in verdicts {
         let mut out = Vec::new();
-        assert_eq!(verdict.write(CheckOutput::Json, &mut out).expect("writing should succeed"), exit);
+        assert_eq!(verdict.write(&printing(CheckOutput::Json), &mut out).expect("writing should succeed"), exit);
         let document: serde_json::Value = serde_json::from_slice(&out).expect("the JSON should be valid");
         assert_eq!((&document["version"], &document["exit"]), (&VERSION.into(), &(exit as u8).into()), "{document}");
         compare(&format!("{name}.json"), &String::from_utf8(out).expect("the output should be UTF-8"));
         let mut line = Vec::new();
-        verdict.write(CheckOutput::Jsonl, &mut line).expect("writing should succeed");
+        verdict.write(&printing(CheckOutput::Jsonl), &mut line).expect("writing should succeed");
         let line = String::from_utf8(line).expect("the output should be UTF-8");
         assert_eq!(line.lines().count(), 1);
         assert_eq!(serde_json::from_str::<serde_json::Value>(&line).expect("the JSON should be valid"), document);
@@ -262,4 +262,8 @@ async fn plain_json_matches_golden_file() {
     let mut lines: Vec<_> = text.lines().collect();
     lines.sort_by_key(|line| line.starts_with("{\"e\":\"answer\""));
     compare("session.jsonl", &(lines.join("\n") + "\n"));
+}
+
+fn printing(output: CheckOutput) -> CheckArguments {
+    CheckArguments { output, ..CheckArguments::default() }
 }

@@ -453,6 +453,14 @@ impl Evidence<'_> {
 
     pub(crate) fn step_for(&self, node: NodeId, problem: &NodeProblem) -> Option<NextStep> {
         let member = self.view.node(node)?;
+
+        // To start an old member beside a successor could bring old data back into service.
+        if self.leader().is_none()
+            && let Some(step) = self.successor_step()
+        {
+            return Some(step);
+        }
+
         Some(match problem {
             NodeProblem::Down => self.restart_step(member),
             NodeProblem::NotJoined => {

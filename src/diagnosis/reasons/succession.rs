@@ -13,6 +13,8 @@ use crate::raft::{LogPosition, NodeId, format_node_ids};
 
 const CHOICE: &str = "Decide which cluster to keep: writes that only the other one has go out of service";
 
+const UNKNOWN_LOGS: &str = "Each side may have entries that the other lacks";
+
 const GUIDE: &str = "\"Go back after a restore\" in docs/operating/backup.md";
 
 const REJOIN: &str = "keep their data directories. A host returns with its directory from the newer cluster, with the \
@@ -22,10 +24,10 @@ const REJOIN: &str = "keep their data directories. A host returns with its direc
 fn compare_logs(old: &str, last: Option<LogPosition>, facts: &BTreeMap<NodeId, &Succession>) -> String {
     let shared = facts.values().map(|facts| facts.sighting.shared).min().flatten();
     match last.zip(shared) {
-        None => "Each side may have entries that the other lacks".to_owned(),
+        None => UNKNOWN_LOGS.to_owned(),
         Some((last, shared)) if last > shared => format!(
-            "Each side has entries that the other lacks: the logs part after entry {shared}, and that of {old} goes on \
-             to {last}"
+            "The old cluster has entries that the newer one lacks: the logs part after entry {shared}, and the longest of \
+             {old} goes on to {last}. Only the newer one has what was written to it since"
         ),
         Some((_, shared)) => format!("The newer cluster has all entries of {old}, and its own after entry {shared}"),
     }
@@ -34,7 +36,8 @@ fn compare_logs(old: &str, last: Option<LogPosition>, facts: &BTreeMap<NodeId, &
 impl Evidence<'_> {
     /// Returns the advice while a related cluster is in the way.
     pub(crate) fn relative_step(&self) -> Option<NextStep> {
-        self.superseded_step().or_else(|| self.predecessor_step()).or_else(|| self.unused_restore_step())
+        let step = self.superseded_step().or_else(|| self.successor_step());
+        step.or_else(|| self.predecessor_step()).or_else(|| self.unused_restore_step())
     }
 
     /// Returns what each held node knows, either among the members or among the old nodes.
@@ -84,11 +87,11 @@ impl Evidence<'_> {
         )))
     }
 
-    /// Returns the advice while nodes of the cluster that the session's has replaced still run.
-    fn predecessor_step(&self) -> Option<NextStep> {
+    /// Returns the advice while a successor answers, and no member has given way to it.
+    pub(super) fn successor_step(&self) -> Option<NextStep> {
         let mut addresses = Vec::new();
         for alarm in &self.view.alarms {
-            if let AlarmKind::Predecessor { address } = &alarm.kind {
+            if let AlarmKind::Successor { address } = &alarm.kind {
                 addresses.push(address.as_str());
             }
         }
@@ -97,12 +100,40 @@ impl Evidence<'_> {
         }
 
         let addresses = addresses.join(", ");
+        let running = format_node_ids(self.reporting().map(|node| &node.id));
+        Some(NextStep::new(format!(
+            "a cluster that was restored or recovered later runs beside this one. {UNKNOWN_LOGS}. {CHOICE}. To keep the \
+             old one, as after a trial, stop the newer nodes at {addresses}, and then start the members that are down. \
+             To keep the newer one, stop the old nodes {running}, start no other old node, and {REJOIN}"
+        )))
+    }
+
+    /// Returns the advice while nodes of the cluster that the session's has replaced still run.
+    fn predecessor_step(&self) -> Option<NextStep> {
+        let mut addresses = Vec::new();
+        for alarm in &self.view.alarms {
+            if let AlarmKind::Predecessor { address, .. } = &alarm.kind {
+                addresses.push(address.as_str());
+            }
+        }
+        if addresses.is_empty() {
+            return None;
+        }
+
+        // Only a node that has given way tells where its log ends, and any other may have the most.
         let facts = self.successions(false);
-        let last = facts.values().map(|facts| facts.last).max();
-        let logs = compare_logs(&format!("the old {}", format_node_ids(facts.keys())), last, &facts);
+        let logs = if facts.len() < addresses.len() {
+            UNKNOWN_LOGS.to_owned()
+        } else {
+            let last = facts.values().map(|facts| facts.last).max();
+            compare_logs(&format!("the old {}", format_node_ids(facts.keys())), last, &facts)
+        };
+
+        let addresses = addresses.join(", ");
         Some(NextStep::new(format!(
             "this cluster was restored or recovered from an older one, whose nodes still run. {logs}. {CHOICE}. To keep \
-             the old one, follow {GUIDE}. To keep this one, stop the old nodes at {addresses}, and {REJOIN}"
+             the old one, stop this one and ask `why` again; if its restore or recovery moved directories aside, follow \
+             {GUIDE}. To keep this one, stop the old nodes at {addresses}, and {REJOIN}"
         )))
     }
 

@@ -21,7 +21,9 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
             AlarmKind::Duplicate => (Kind::PeerAlarm, Some(duplicate_step(about))),
             AlarmKind::Meeting { .. } => (Kind::PeerAlarm, evidence.meeting_step()),
             AlarmKind::Superseded { .. } => (Kind::PeerAlarm, evidence.superseded_step()),
-            AlarmKind::Predecessor { ref address } | AlarmKind::UnusedRestore { ref address } => {
+            AlarmKind::Predecessor { ref address, .. }
+            | AlarmKind::Successor { ref address }
+            | AlarmKind::UnusedRestore { ref address } => {
                 let step = evidence.relative_step().unwrap_or_else(|| NextStep::new(SPLIT_STEP));
                 found.push(finding(alarm, Kind::Split, Subject::Endpoint(address.clone()), step));
                 continue;

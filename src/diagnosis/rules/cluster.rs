@@ -1,4 +1,4 @@
-//! Finds the problems of the cluster as a whole: its elections, versions and membership.
+//! Finds the problems of the cluster as a whole: its data, elections, versions and membership.
 
 use crate::diagnosis::describe_membership;
 use crate::diagnosis::evidence::{Evidence, Presence};
@@ -9,8 +9,24 @@ use crate::diagnosis::reasons::integrity::endpoints_disagree;
 use crate::diagnosis::reasons::next_step::NextStep;
 use crate::model::Repair;
 use crate::model::coverage::Repeats;
+use crate::model::origin::Replacement;
 use crate::model::timing::SECOND_LOOK;
 use crate::util::units::{age, counted};
+
+pub(super) fn replacement(evidence: &Evidence<'_>) -> Vec<Finding> {
+    let sign = match evidence.view.replacement {
+        None => return Vec::new(),
+        Some(Replacement::ClusterId) => "the cluster's id has changed".to_owned(),
+        Some(Replacement::Stores) => "the members have other data directories".to_owned(),
+        Some(Replacement::Commit { before, now }) => format!("the commit index fell from {before} to {now}"),
+    };
+    let text = format!("the data was replaced, or the endpoints lead elsewhere: {sign} since an earlier check");
+    let step = NextStep::new(
+        "if you have restored or founded this cluster, do nothing: the warning ends after five minutes. Otherwise \
+         stop its clients, and find out whether the members have their volumes and the endpoints are right",
+    );
+    vec![Finding::new(Kind::Replaced, Subject::Cluster, text, step)]
+}
 
 /// Events show a burst within a minute. Readings reach back ten minutes, and into earlier runs.
 pub(super) fn elections(evidence: &Evidence<'_>) -> Vec<Finding> {

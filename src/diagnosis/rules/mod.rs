@@ -45,6 +45,7 @@ const RULES: &[(Rule, Scope)] = &[
     (maintenance::disk_space, Scope::Session),
     (maintenance::databases, Scope::Session),
     (maintenance::clocks, Scope::Session),
+    (cluster::replacement, Scope::Session),
     (cluster::elections, Scope::Session),
     (cluster::versions, Scope::Session),
     (cluster::voters, Scope::Session),

@@ -128,7 +128,7 @@ struct Foreign {
 impl Foreign {
     /// Whether it is a node of a cluster that the session's has replaced, and no longer serves.
     const fn has_given_way(&self) -> bool {
-        matches!(self.alarm.kind, AlarmKind::Predecessor { .. })
+        matches!(self.alarm.kind, AlarmKind::Predecessor { has_given_way: true, .. })
     }
 }
 

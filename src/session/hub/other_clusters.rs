@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::nodes::Node;
 use crate::model::lineage::Lineage;
+use crate::model::origin::Origin;
 use crate::model::provenance::Provenance;
 use crate::model::split::Claim;
 use crate::model::{Alarm, AlarmKind, Polling};
@@ -43,6 +44,10 @@ impl Cluster {
                 self.provenance.learn_from(&identity.provenance);
             }
         }
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        Origin { cluster: self.id, stores: self.provenance.stores.clone() }
     }
 
     fn lineage(&self) -> Lineage {
@@ -225,10 +230,15 @@ pub(super) fn alarm(node: &Node, all: &[Node], witnesses: &Witnesses, ours: &Clu
     let name = &ours.name;
     let theirs = Cluster::of(node)?;
     let is_ours = ours.has(&node.snapshot);
-    let is_predecessor = ours.lineage().succeeds(&theirs.lineage());
-    if is_predecessor && is_superseded(node) {
-        let text = format!("{address} is {id} of the cluster that this one has replaced; it neither votes nor serves");
-        return Some(Alarm::of_kind(id, AlarmKind::Predecessor { address: address.clone() }, text));
+    if ours.lineage().succeeds(&theirs.lineage()) {
+        let has_given_way = is_superseded(node);
+        let state = if has_given_way { "it neither votes nor serves" } else { "it may still serve old data" };
+        let text = format!("{address} is {id} of the cluster that this one has replaced; {state}");
+        return Some(Alarm::of_kind(id, AlarmKind::Predecessor { address: address.clone(), has_given_way }, text));
+    }
+    if theirs.lineage().succeeds(&ours.lineage()) {
+        let text = format!("{address} is {id} of a newer cluster, which was restored or recovered later than this one");
+        return Some(Alarm::of_kind(id, AlarmKind::Successor { address: address.clone() }, text));
     }
     if theirs.id != ours.id && theirs.provenance.ancestry.is_unused_restore() {
         let text =
@@ -250,10 +260,6 @@ pub(super) fn alarm(node: &Node, all: &[Node], witnesses: &Witnesses, ours: &Clu
             "their ids differ"
         } else if theirs.id == ours.id {
             "the two were bootstrapped or restored separately"
-        } else if is_predecessor {
-            "this one was restored or recovered later"
-        } else if theirs.lineage().succeeds(&ours.lineage()) {
-            "that one was restored or recovered later"
         } else {
             cluster_id::difference(ours.id, theirs.id)
         };

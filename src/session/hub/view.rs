@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::alarms::mark_halted;
+use super::other_clusters::Cluster;
 use super::{Hub, divergence};
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, NodeView, RunState, SafetyView, SessionView};
 use crate::session::analysis::Inferred;
@@ -143,6 +144,8 @@ impl Hub {
             doubts: BTreeMap::new(),
             rules: self.rules.current(),
             coverage: None,
+            origin: self.nodes.cluster().map(Cluster::origin),
+            replacement: None,
         };
         if !self.config.is_client && self.analysis.evaluate_signals(&mut view) {
             self.nodes.all().iter().for_each(|node| node.handle.watch_closely());

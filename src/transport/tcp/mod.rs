@@ -302,7 +302,7 @@ struct Shared {
     /// Why this node has halted, and whether that was a safety violation.
     halt: OnceLock<(String, bool)>,
     malformed: AtomicU64,
-    /// The id, alarm text and time of recent connection attempts by non-members, oldest first.
+    /// The id and alarm text of recent connection attempts by non-members, and when the alarm ends. The oldest is first.
     non_members: Mutex<VecDeque<(NodeId, String, Instant)>>,
     /// The local node, or `None` while it is detached from the transport.
     local: Mutex<Option<Arc<LocalNode>>>,
@@ -486,14 +486,16 @@ impl Shared {
             });
             return;
         }
-        let reason = if node == self.spec.node {
+        let is_stranger = matches!(refusal, PeerRefusal::Cluster);
+        let reason = if node == self.spec.node && !is_stranger {
             format!("a node at {remote} claims to be {node}, which is this node: check --id there")
         } else {
             reason
         };
+        let until = Instant::now() + if is_stranger { peer::STRANGER_ALARM_TTL } else { NON_MEMBER_ALARM_TTL };
         let mut non_members = lock(&self.non_members);
         non_members.retain(|(previous, ..)| *previous != node);
-        non_members.push_back((node, reason, Instant::now()));
+        non_members.push_back((node, reason, until));
         let excess = non_members.len().saturating_sub(NON_MEMBERS_MAX);
         non_members.drain(..excess);
     }
@@ -806,7 +808,7 @@ impl Peers {
         let mut alarms: Vec<_> =
             shared.roster.all().iter().filter(is_current).flat_map(|peer| peer.problems(&ours)).collect();
         let non_members = lock(&shared.non_members);
-        let recent = non_members.iter().filter(|(.., raised_at)| raised_at.elapsed() < NON_MEMBER_ALARM_TTL);
+        let recent = non_members.iter().filter(|(.., until)| Instant::now() < *until);
         // The node id in a refused connection may be forged. So attribute these alarms to this
         // node, not to the claimed id.
         alarms.extend(recent.map(|(_, reason, _)| Problem::local(AlarmKind::Access, reason.clone())));

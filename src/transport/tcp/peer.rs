@@ -31,6 +31,8 @@ use crate::util::text::sanitize_str;
 /// this period, and each refusal renews the alarm. The alarm therefore stays active until the cause
 /// is fixed.
 const REFUSAL_ALARM_TTL: Duration = Duration::from_secs(100);
+/// A node of another cluster calls again within this time, unless it has been stopped.
+pub(super) const STRANGER_ALARM_TTL: Duration = PAUSE_MAX.saturating_mul(2);
 /// The same for a second process with a peer's id. If it keeps running, it retries within seconds.
 const SECOND_PROCESS_ALARM_TTL: Duration = Duration::from_secs(20);
 /// The number of failed dials after which a one-way link raises an alarm (about three seconds). On
@@ -502,7 +504,7 @@ impl Peer {
         let is_silent = matches!(errors.last_dial, Some(DialError::Transient(_)));
         let has_left = |recorded: &RecordedRefusal| {
             let is_stranger = recorded.refusal.key.2 == std::mem::discriminant(&PeerRefusal::Cluster);
-            is_stranger && is_silent && recorded.at.elapsed() > 2 * PAUSE_MAX
+            is_stranger && is_silent && recorded.at.elapsed() > STRANGER_ALARM_TTL
         };
         let current = errors.refused_inbound.iter().filter(|refusal| !has_left(refusal));
         let recent = current.filter_map(|refusal| self.refusal_problem(refusal));

@@ -4,6 +4,7 @@ mod addresses;
 mod attach;
 mod backup;
 mod certificates;
+mod checks;
 mod child_processes;
 mod damaged_directories;
 mod dashboard;

@@ -91,12 +91,23 @@ fn prometheus_output_names_causes_and_omits_unknown_values() {
     let endpoints = endpoints(&cluster);
     let check = || run(&["check", "--expect", "3", "-o", "prometheus", "--endpoints", &endpoints]);
     cluster.terminate(3);
-    let expected =
-        [r#"state{state="warning"} 1"#, r#"cause{cause="node"} 1"#, r#"node_problem{node="n3""#, "members_up 2"];
-    until("a warning about n3", || check().contains_all(&expected));
+    let expected = [
+        r#"state{state="warning",TARGET} 1"#,
+        r#"cause{cause="node",TARGET} 1"#,
+        r#"node_problem{node="n3""#,
+        "members_up{TARGET} 2",
+    ];
+    let mut sorted: Vec<_> = endpoints.split(',').collect();
+    sorted.sort_unstable();
+    let labelled = |series: &str| series.replace("TARGET", &format!(r#"context="",target="{}""#, sorted.join(",")));
+    let expected = expected.map(labelled);
+    until("a warning about n3", || check().contains_all(&expected.each_ref().map(String::as_str)));
     cluster.running.clear();
     let unknown = check();
-    assert!(unknown.code == 3 && unknown.contains_all(&[r#"state{state="unknown"} 1"#]), "{unknown:?}");
+    assert!(
+        unknown.code == 3 && unknown.contains_all(&[&labelled(r#"state{state="unknown",TARGET} 1"#)]),
+        "{unknown:?}"
+    );
     assert!(!unknown.stdout.contains("members_up"));
 }
 

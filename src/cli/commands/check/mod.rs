@@ -7,6 +7,7 @@
 
 mod performance;
 mod prometheus;
+mod target;
 
 use std::io::Write;
 
@@ -14,6 +15,7 @@ use clap::{Args, ValueEnum};
 use serde::Serialize;
 
 use self::prometheus::Causes;
+use self::target::Target;
 use super::Endpoints;
 use super::observe::{Groups, Observation, Observer};
 
@@ -26,9 +28,11 @@ use crate::diagnosis::report::finding::FindingDocument;
 use crate::diagnosis::report::{Number, VERSION};
 use crate::diagnosis::{self, Finding, NoService, Severity, Verdict, WorstFigures};
 use crate::model::narrate::safe;
+use crate::model::origin::KnownOrigin;
 use crate::model::{ClusterView, Limits};
 use crate::session::Session;
 use crate::session::handle::is_reached;
+use crate::session::past_file::PastFile;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -139,15 +143,26 @@ pub struct CheckDocument {
     coverage: Option<CoverageDocument>,
 }
 
-/// Checks the cluster and prints the result.
+/// Checks the cluster and prints the result. `origin_file` has what the last check saw of its data.
 pub async fn run(
     session: Session,
     groups: Groups,
+    origin_file: Option<PastFile>,
     arguments: &CheckArguments,
     out: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
+    // This comes first, so that a concurrent check cannot leave readings that are newer than ours.
+    let mut known = origin_file.as_ref().map_or_default(PastFile::load::<KnownOrigin>);
+
     let observer = Observer::new(arguments.endpoints.timeout_or_default(), arguments.limits());
-    judge(&observer.observe(&session, groups).await, arguments).write(arguments.output, out)
+    let mut observation = observer.observe(&session, groups).await;
+
+    if let Some(file) = origin_file {
+        known.update(&observation.view);
+        observation.view.replacement = known.recent_replacement(observation.view.unix_time);
+        file.save(&known);
+    }
+    judge(&observation, arguments).write(arguments, out)
 }
 
 /// Prints the result for a cluster in which no listed server serves.
@@ -168,7 +183,7 @@ pub fn report_outage(outage: &NoService, arguments: &CheckArguments, out: &mut d
         };
     }
     result.document.findings = FindingDocument::list(&diagnosis.findings);
-    result.write(arguments.output, out)
+    result.write(arguments, out)
 }
 
 /// The state that a monitoring plugin reports.
@@ -213,10 +228,10 @@ impl CheckResult {
         Self { exit, line, document, causes: Causes::default() }
     }
 
-    /// Prints the result in the given format, and returns the exit code.
-    pub(crate) fn write(&self, form: CheckOutput, out: &mut dyn Write) -> anyhow::Result<Exit> {
-        match form {
-            CheckOutput::Prometheus => prometheus::write(self, out)?,
+    /// Prints the result in the format of `--output`, and returns the exit code.
+    pub(crate) fn write(&self, arguments: &CheckArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
+        match arguments.output {
+            CheckOutput::Prometheus => prometheus::write(self, &Target::of(&arguments.endpoints), out)?,
             CheckOutput::Table => writeln!(out, "{}", LineFormat::text_for_locale().transliterate(&self.line))?,
             CheckOutput::Json => writeln!(out, "{}", serde_json::to_string_pretty(&self.document)?)?,
             CheckOutput::Jsonl => writeln!(out, "{}", serde_json::to_string(&self.document)?)?,

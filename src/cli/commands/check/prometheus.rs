@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
+use super::target::Target;
 use super::{CheckResult, CheckState};
 use crate::diagnosis::report::Number;
 use crate::diagnosis::{Diagnosis, Finding, Kind, Severity, Subject};
@@ -51,51 +52,66 @@ fn area(finding: &Finding) -> &'static str {
     }
 }
 
-fn gauge(
-    out: &mut dyn Write,
-    name: &str,
-    help: &str,
-    samples: impl IntoIterator<Item = (String, f64)>,
-) -> io::Result<()> {
-    for (position, (labels, value)) in samples.into_iter().enumerate() {
-        if position == 0 {
-            writeln!(out, "# HELP raft_tui_check_{name} {help}\n# TYPE raft_tui_check_{name} gauge")?;
+/// One sample of a gauge, with the labels that only it has.
+struct Sample<'a> {
+    labels: Vec<(&'static str, &'a str)>,
+    value: f64,
+}
+
+fn flag<'a>(labels: &[(&'static str, &'a str)], is_set: bool) -> Sample<'a> {
+    Sample { labels: labels.to_vec(), value: f64::from(is_set) }
+}
+
+/// The output for one target. The exporter merges the files of all targets, and of two series with
+/// the same labels, it drops one.
+struct Page<'a> {
+    target: &'a Target,
+    out: &'a mut dyn Write,
+}
+
+impl Page<'_> {
+    fn gauge<'a>(&mut self, name: &str, help: &str, samples: impl IntoIterator<Item = Sample<'a>>) -> io::Result<()> {
+        let escape = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        for (position, sample) in samples.into_iter().enumerate() {
+            if position == 0 {
+                writeln!(self.out, "# HELP raft_tui_check_{name} {help}\n# TYPE raft_tui_check_{name} gauge")?;
+            }
+
+            let mut labels = sample.labels;
+            labels.push(("context", self.target.context.as_deref().unwrap_or_default()));
+            labels.push(("target", &self.target.description));
+            let labels: Vec<_> = labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escape(value))).collect();
+            writeln!(self.out, "raft_tui_check_{name}{{{}}} {}", labels.join(","), sample.value)?;
         }
-        writeln!(out, "raft_tui_check_{name}{labels} {value}")?;
+        Ok(())
     }
-    Ok(())
 }
 
-fn flag(labels: &[(&str, &str)], is_set: bool) -> (String, f64) {
-    let escape = |value: &str| value.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
-    let labels: Vec<_> = labels.iter().map(|(name, value)| format!("{name}=\"{}\"", escape(value))).collect();
-    (format!("{{{}}}", labels.join(",")), f64::from(is_set))
-}
-
-pub(super) fn write(result: &CheckResult, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn write(result: &CheckResult, target: &Target, out: &mut dyn Write) -> io::Result<()> {
     let CheckResult { document, causes, line, .. } = result;
     writeln!(out, "# {}", line.replace('\n', " "))?;
+    let mut page = Page { target, out };
     let states = [CheckState::Ok, CheckState::Warning, CheckState::Critical, CheckState::Unknown];
     let states = states.map(|state| flag(&[("state", state.name())], state.name() == document.state));
-    gauge(out, "state", "1 for the result of the check, and 0 for the other states.", states)?;
+    page.gauge("state", "1 for the result of the check, and 0 for the other states.", states)?;
     let kinds = causes.areas.iter().map(|kind| flag(&[("cause", kind)], true));
-    gauge(out, "cause", "A part of the check that found a problem.", kinds)?;
+    page.gauge("cause", "A part of the check that found a problem.", kinds)?;
     let mut findings = BTreeSet::new();
     for finding in &document.findings {
         for subject in finding.subject.as_deref().unwrap_or("cluster").split(' ') {
             findings.insert([("kind", finding.kind), ("subject", subject), ("severity", finding.severity)]);
         }
     }
-    gauge(out, "finding", "A finding, for each of its subjects.", findings.iter().map(|labels| flag(labels, true)))?;
+    page.gauge("finding", "A finding, for each of its subjects.", findings.iter().map(|labels| flag(labels, true)))?;
     let nodes = causes.nodes.iter().map(|(node, problem)| flag(&[("node", node), ("problem", problem)], true));
-    gauge(out, "node_problem", "A node that the diagnosis names.", nodes)?;
+    page.gauge("node_problem", "A node that the diagnosis names.", nodes)?;
     for (name, help, value) in [
         ("verdict", "The health of writes.", Some(document.verdict)),
         ("reason", "The diagnosis of writes.", causes.reason),
         ("safety", "Whether Raft's safety properties hold.", Some(document.safety)),
         ("leader", "The current leader.", document.leader.as_deref()),
     ] {
-        gauge(out, name, help, value.map(|value| flag(&[(name, value)], true)))?;
+        page.gauge(name, help, value.map(|value| flag(&[(name, value)], true)))?;
     }
     let number = |value: Option<Number>| value.map(|value| value.0 as f64);
     let seconds = |us| number(us).map(|us| us / 1e6);
@@ -113,7 +129,7 @@ pub(super) fn write(result: &CheckResult, out: &mut dyn Write) -> io::Result<()>
         ("clock_offset_seconds", "The largest clock offset.", seconds(document.clock_offset_us)),
         ("certificate_remaining_seconds", "Time until a certificate expires, in whole days.", certificate),
     ] {
-        gauge(out, name, help, value.map(|value| (String::new(), value)))?;
+        page.gauge(name, help, value.map(|value| Sample { labels: Vec::new(), value }))?;
     }
     Ok(())
 }
@@ -147,7 +163,7 @@ mod tests {
         };
         result.causes = Causes { areas: ["node"].into(), reason: Some("lag"), nodes: [("n2".into(), "down")].into() };
         let mut page = Vec::new();
-        write(&result, &mut page).unwrap();
+        write(&result, &Target::default(), &mut page).unwrap();
         let page = String::from_utf8(page).unwrap();
         let mut gauges: Vec<_> = page.lines().filter_map(|line| line.strip_prefix("# TYPE ")).collect();
         gauges.sort_unstable();

@@ -62,7 +62,7 @@ impl Commands {
     async fn check(&self, output: CheckOutput) -> (i32, String) {
         let mut out = Vec::new();
         let arguments = CheckArguments { expect: self.members, output, ..CheckArguments::default() };
-        let exit = check::run(self.session.clone(), self.groups(), &arguments, &mut out).await;
+        let exit = check::run(self.session.clone(), self.groups(), None, &arguments, &mut out).await;
         (exit.expect("`check` should succeed") as i32, text(out))
     }
 

@@ -91,8 +91,19 @@ impl World {
         let mut others: BTreeSet<_> = listed.chain(self.model.strangers(*history)).collect();
         others.retain(|other| self.model.directories[*other].history != *history);
 
-        if text.contains("stop the old nodes at") {
-            let is_named = |other: &DirectoryId| text.contains(&self.hosts.control_address(self.model.host_of(*other)));
+        let is_named = |other: &DirectoryId| text.contains(&self.hosts.control_address(self.model.host_of(*other)));
+        if text.contains("stop the newer nodes at") {
+            others.retain(is_named);
+            let newer = others.first().ok_or_else(|| advice.violation("no other cluster runs there"))?;
+            let newer = self.model.directories[*newer].history;
+            if self.rng.chance(1, 2) {
+                let old = self.model.awake(*history).into_iter().collect();
+                self.take_out(advice, "stop the old nodes", old, newer).await?;
+                return Ok(newer);
+            }
+            self.take_out(advice, "stop the newer nodes at", others, *history).await?;
+            self.start_members(*history).await?;
+        } else if text.contains("stop the old nodes at") {
             others.retain(is_named);
             self.take_out(advice, "stop the old nodes at", others, *history).await?;
         } else if text.contains("stop the old nodes") {
