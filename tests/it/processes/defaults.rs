@@ -57,7 +57,7 @@ fn values_are_masked_unless_a_demo_started_the_nodes() {
 
 #[test]
 #[ignore = "real time"]
-fn load_on_production_needs_the_name_and_leaves_no_key() {
+fn load_leaves_no_key_and_needs_the_name_on_production() {
     let shell = Shell::new();
     let nodes = start(1, &shell);
     shell.ok(&format!("raft-tui context set prod --production {}; raft-tui submit SET load-k0 mine", flags(&nodes)));
@@ -73,6 +73,10 @@ fn load_on_production_needs_the_name_and_leaves_no_key() {
         shell.expect(&load, 0, &["are removed at the end"]);
         assert_eq!(shell.ok("raft-tui read LIST --all"), before);
     }
+
+    shell.ok("raft-tui context set prod --production=false");
+    shell.expect("raft-tui load --duration 1s --keys 1 --timeout 1m", 0, &["are removed at the end"]);
+    assert_eq!(shell.ok("raft-tui read LIST --all"), before);
 }
 
 #[cfg(target_os = "linux")]

@@ -1,7 +1,7 @@
 //! Chooses the operations that `raft-tui load` sends.
 //!
-//! No value is written twice in a run. When a history is recorded, the keys are unique to the run
-//! and are replaced after `MAX_OPERATIONS_PER_KEY` operations.
+//! No value is written twice in a run. The keys are unique to the run. When a history is recorded,
+//! they are replaced after `MAX_OPERATIONS_PER_KEY` operations.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::str::FromStr;
@@ -137,8 +137,8 @@ pub(crate) struct Picker {
 }
 
 impl Picker {
-    /// Creates a picker. With `has_own_prefix`, or for a history, no other run has the same keys.
-    pub(crate) fn new(arguments: &LoadArguments, has_own_prefix: bool) -> Self {
+    /// Creates a picker whose keys no other run has.
+    pub(crate) fn new(arguments: &LoadArguments) -> Self {
         let rotates = arguments.history.is_some();
         let random = RandomState::new().hash_one("load");
         let keys = arguments.keys as usize;
@@ -152,7 +152,7 @@ impl Picker {
             slots: vec![Slot::default(); keys * 2],
             keys,
             value_size: arguments.value_size as usize,
-            prefix: if has_own_prefix || rotates { format!("load-{random:016x}-") } else { "load-".to_owned() },
+            prefix: format!("load-{random:016x}-"),
             rotates,
             rng,
             values: 0,

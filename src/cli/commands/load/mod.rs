@@ -3,8 +3,7 @@
 //! An operation without a response counts as unknown, not as failed. The summary is printed even if
 //! the load is interrupted.
 //!
-//! A cluster in production, or of another engine, holds other people's data. The load then uses a
-//! unique prefix, and removes its keys.
+//! Any cluster may hold other people's data, so the load uses a unique prefix, and removes its keys.
 
 pub mod history_file;
 pub mod mix;
@@ -46,8 +45,7 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui load --endpoints lab:5 -o json
 
 Latency is measured from each operation's scheduled start. Ctrl-C stops early.
-On etcd, or with a production context, the load uses a unique prefix and removes
-its keys. Elsewhere it sets keys that start with `load-`, and leaves them.
+The load uses keys with a unique prefix, and removes them at the end.
 
 Exit codes: 0 measured; 5 no operation succeeded; 7 keys were left behind;
 77 refused.";
@@ -229,12 +227,11 @@ pub async fn run(
     let _ = session.request(wait, Some(request_timeout)).await;
 
     let history = arguments.history.as_deref().map(|path| HistoryFile::create(path, arguments.clients)).transpose()?;
-    let removes_keys = is_production || session.latest().is_polled();
-    let picker = Picker::new(arguments, removes_keys);
-    if removes_keys {
-        // If the load is killed, the user needs the prefix to remove the keys.
-        writeln!(err, "the keys of this load start with {}, and are removed at the end", picker.prefix())?;
-    }
+    let picker = Picker::new(arguments);
+
+    // If the load is killed, the user needs the prefix to remove the keys.
+    writeln!(err, "the keys of this load start with {}, and are removed at the end", picker.prefix())?;
+
     let workload = Arc::new(MixedWorkload {
         rate: arguments.rate,
         sent: AtomicU64::new(0),
@@ -269,7 +266,7 @@ pub async fn run(
     }
     let elapsed = started.elapsed();
     lock(&workload.tally).close(workload.sent.load(Ordering::Relaxed));
-    let may_have_keys = removes_keys && lock(&workload.tally).may_have_effect();
+    let may_have_keys = lock(&workload.tally).may_have_effect();
     let is_clean = !may_have_keys || clean_up(&session, &workload.picker, request_timeout, err).await?;
 
     workload.history.as_ref().map_or(Ok(()), |history| lock(history).close())?;

@@ -162,7 +162,7 @@ fn operation_mix_rejects_unknown_operations_and_invalid_weights() {
 #[test]
 fn values_have_the_requested_size_and_do_not_compress() {
     for size in [256, VALUE_MAX] {
-        let mut picker = Picker::new(&arguments(&["--mix", "set=1", "--value-size", &size.to_string()]), false);
+        let mut picker = Picker::new(&arguments(&["--mix", "set=1", "--value-size", &size.to_string()]));
         let Call::Set(value) = picker.pick().call else { panic!("the mix has only `set`") };
         assert_eq!(value.len(), size);
         assert!(value.iter().all(u8::is_ascii_graphic));
@@ -182,5 +182,8 @@ async fn fixed_rate_load_ends_although_it_is_behind_schedule() {
     let (mut out, mut err, end) = (Vec::new(), Vec::new(), ShutdownSignal::never());
     let load = load::run(session.clone(), &arguments, false, &mut out, &mut err, &end);
     let ended = tokio::time::timeout(Duration::from_secs(8), async { tokio::join!(load, crash) }).await;
-    assert_eq!(ended.expect("the load should end").0.unwrap(), Exit::Success);
+
+    // No node is left to remove the keys.
+    assert_eq!(ended.expect("the load should end").0.unwrap(), Exit::Inconclusive);
+    assert!(String::from_utf8_lossy(&err).contains("could not be removed"));
 }

@@ -64,7 +64,7 @@ fn earlier_output_is_moved_aside_under_a_printed_name() {
     for (command, start) in OUTPUTS.iter().filter(|(command, _)| !command.starts_with("snapshot")) {
         let line = format!("raft-tui {}", command.replace('@', "out"));
         let first = shell.expect(&format!("rm -f out*; : > out; {line}"), 0, &[]);
-        assert!(!first.text.contains("moved"), "an empty file is worth nothing: {first:?}");
+        assert!(!first.text.contains("moved the earlier"), "an empty file is worth nothing: {first:?}");
         for aside in ["out.~1~", "out.~2~"] {
             shell.ok("echo mark >> out; chmod 600 out; cp out before");
             shell.expect(&line, 0, &[&format!("moved the earlier out to {aside}")]);
