@@ -24,6 +24,7 @@ use crate::tui::keymap::Keymap;
 use crate::tui::theme::Depth;
 use crate::tui::{self, TuiOptions};
 use crate::util::output;
+use crate::util::terminal_safe::TerminalSafe;
 use crate::util::text::sanitize_str;
 
 /// How long nodes may take to close their stores after the user quits.
@@ -332,8 +333,8 @@ async fn print_lines(
             () = stdio::reader_gone() => is_abandoned = true,
         }
     };
-    let input = tokio::io::BufReader::new(tokio::io::stdin());
-    let exit = plain::run_plain(session, input, tokio::io::stdout(), form, mode, end).await;
+    let input = stdio::input();
+    let exit = plain::run_plain(session, input, TerminalSafe::new(tokio::io::stdout()), form, mode, end).await;
     if is_abandoned && exit == Exit::Success { Exit::Io } else { exit }
 }
 

@@ -47,6 +47,7 @@ use crate::engine::native::{Disks, ProcessSpec, Spec};
 use crate::model::{ElectionRules, Pace, values};
 use crate::server::Timing;
 use crate::util::redact::without_login;
+use crate::util::terminal_safe::TerminalSafe;
 use crate::util::text::sanitize_str;
 use commands::{
     attach, certs, config, core, drill, export, journal, logs, node, replay, scene, sim, theme, token, trace_check,
@@ -488,7 +489,7 @@ fn dispatch(arguments: &Arguments) -> anyhow::Result<Exit> {
     let err = &mut Printer::Stderr;
     match &arguments.command {
         None => run(arguments),
-        Some(Command::Core) => core::run(io::stdin().lock(), io::stdout().lock()),
+        Some(Command::Core) => core::run(io::stdin().lock(), TerminalSafe::new(io::stdout().lock())),
         Some(Command::Attach(arguments)) => attach::run(arguments),
         Some(Command::Node(arguments)) => node::run(arguments),
         Some(Command::Drill(arguments)) => drill::run(arguments, out, err),

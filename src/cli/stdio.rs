@@ -1,4 +1,4 @@
-//! Standard output and standard error that tolerate a closed pipe.
+//! The standard streams. Standard output and standard error tolerate a closed pipe.
 //!
 //! The reading process may exit early, as `head` does. Further output is then silently discarded,
 //! so the command still writes its files and returns its normal exit code. Commands that would
@@ -6,13 +6,14 @@
 
 use std::collections::BTreeSet;
 use std::io::{self, Write};
-use std::sync::Mutex;
+use std::sync::{LazyLock, Mutex};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::lines::LineFormat;
 use crate::util::sync::lock;
+use crate::util::terminal_safe::TerminalSafe;
 use crate::util::text::safe;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -20,23 +21,37 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The first write error on standard output. Later writes are discarded.
 static FAILURE: Mutex<Option<io::Error>> = Mutex::new(None);
 
+/// Standard output, which is asked only once whether it is a terminal.
+static STDOUT: LazyLock<Mutex<TerminalSafe<io::Stdout>>> =
+    LazyLock::new(|| Mutex::new(TerminalSafe::new(io::stdout())));
+
+/// The size of the buffer for standard input. Each read passes through another thread.
+const INPUT_BUFFER_BYTES: usize = 256 << 10;
+
+/// Returns standard input, for reading lines.
+pub(super) fn input() -> tokio::io::BufReader<tokio::io::Stdin> {
+    tokio::io::BufReader::with_capacity(INPUT_BUFFER_BYTES, tokio::io::stdin())
+}
+
 /// A standard stream whose writes never fail.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Printer {
     Stdout,
+    /// Standard output that escapes nothing, even on a terminal.
+    RawStdout,
     Stderr,
 }
 
 impl Printer {
     fn attempt(self, action: impl FnOnce(&mut dyn Write) -> io::Result<()>) {
-        match self {
-            Self::Stdout if lock(&FAILURE).is_some() => {}
-            Self::Stdout => {
-                if let Err(error) = action(&mut io::stdout()) {
-                    *lock(&FAILURE) = Some(error);
-                }
-            }
-            Self::Stderr => drop(action(&mut io::stderr())),
+        let result = match self {
+            Self::Stderr => return drop(action(&mut TerminalSafe::new(io::stderr()))),
+            _ if lock(&FAILURE).is_some() => return,
+            Self::Stdout => action(&mut *lock(&STDOUT)),
+            Self::RawStdout => action(&mut io::stdout()),
+        };
+        if let Err(error) = result {
+            *lock(&FAILURE) = Some(error);
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::node::tracer::TraceSink;
 use crate::safety::trace::TraceLine;
 use crate::util::output;
 use crate::util::sync::lock;
+use crate::util::terminal_safe::TerminalSafe;
 
 /// The capacity of the trace queue, in lines.
 const QUEUE_CAPACITY: usize = 1 << 16;
@@ -63,7 +64,7 @@ impl TraceFile {
         let sink = self.sink.clone();
         let done = Arc::clone(&self.done);
         let writer = std::thread::Builder::new().name("trace".to_owned()).spawn(move || {
-            let mut file = BufWriter::new(file.map_or_else(|| output::create(&path), Ok)?);
+            let mut file = BufWriter::new(TerminalSafe::new(file.map_or_else(|| output::create(&path), Ok)?));
             write_lines(&mut file, &queue, &done)?;
             // If trace lines were dropped just before the end, write the gap markers for them.
             write_all(&mut file, &sink.last_gaps())?;

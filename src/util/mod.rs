@@ -20,6 +20,8 @@ pub mod settings;
 pub mod signals;
 pub mod sweep;
 pub mod sync;
+#[cfg(feature = "console")]
+pub(crate) mod terminal_safe;
 #[cfg(test)]
 mod tests;
 pub mod text;

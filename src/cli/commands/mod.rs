@@ -60,6 +60,7 @@ use super::connect::{ClusterTarget, ConnectArgs, Environment, Masking, TokenChoi
 use super::errors::{NotAllowed, UnreachableError};
 pub use super::shutdown::ShutdownSignal;
 use super::shutdown::{RUNTIME_SHUTDOWN_TIMEOUT, shutdown_on_signal};
+use super::stdio::{self, Printer};
 use crate::engine::native::Spec;
 use crate::engine::{self, AttachSpec, native};
 use crate::model::origin::{KnownOrigin, Replacement};
@@ -67,6 +68,7 @@ use crate::model::{Access, ClusterView, Condition, Limits, Operation, RefusalCod
 use crate::session::past_file::PastFile;
 use crate::session::{ClusterError, FaultDuration, Guard, Session};
 use crate::transport::net::RECONNECT_INTERVAL;
+use crate::util::terminal_safe::TerminalSafe;
 use crate::util::units;
 
 #[derive(Clone, Debug, Subcommand)]
@@ -378,7 +380,8 @@ impl Headless {
             Self::Snapshot(arguments) if !arguments.is_save() => snapshot::run(arguments, out),
             // `client` may have endless input, so it must notice when standard output is closed.
             // `out` ignores write errors, so bypass it.
-            Self::Client(_) => self.run_with_session(&mut io::stdout(), err),
+            Self::Client(_) => self.run_with_session(&mut TerminalSafe::new(io::stdout()), err),
+            Self::Read(arguments) if arguments.raw => self.run_with_session(&mut Printer::RawStdout, err),
             Self::UpgradeCheck(arguments) => block_on(plan::upgrade_check(arguments, out)),
             Self::Snapshot(arguments) if let Some(save) = arguments.planned_save() => {
                 snapshot::save_with_plan(save, out)
@@ -559,7 +562,7 @@ async fn until_stdout_closes(
 ) -> anyhow::Result<Exit> {
     tokio::select! {
         exit = command => exit,
-        () = super::stdio::reader_gone() => Ok(abandoned),
+        () = stdio::reader_gone() => Ok(abandoned),
     }
 }
 
@@ -601,7 +604,7 @@ async fn run_client(
             }
         }
     };
-    let input = tokio::io::BufReader::new(tokio::io::stdin());
+    let input = stdio::input();
     let result =
         Box::pin(until_stdout_closes(client::run(connecting, refusals, arguments, input, out, err, end), Exit::Io))
             .await;

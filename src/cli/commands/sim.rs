@@ -26,6 +26,7 @@ use crate::sim::mutants::CATALOG;
 use crate::sim::swarm::{self, Shrunk, SwarmTotals};
 use crate::sim::{EVENTS_MAX, Limits, Profile, RunPlan, RunReport, Situation, World};
 use crate::util::sync::lock;
+use crate::util::terminal_safe::TerminalSafe;
 use crate::util::text::nearest;
 
 /// A batch with at least this many seeds must reach every situation that the simulator tracks for
@@ -243,7 +244,7 @@ pub(crate) fn run(arguments: &SimArguments, out: &mut (dyn Write + Send), err: &
 struct LineFile {
     what: &'static str,
     name: String,
-    file: BufWriter<File>,
+    file: BufWriter<TerminalSafe<File>>,
     written: io::Result<()>,
 }
 
@@ -251,7 +252,7 @@ impl LineFile {
     fn create(what: &'static str, path: &Path) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = crate::util::output::create(path).with_context(|| format!("opening the {what} {name}"))?;
-        Ok(Self { what, name, file: BufWriter::new(file), written: Ok(()) })
+        Ok(Self { what, name, file: BufWriter::new(TerminalSafe::new(file)), written: Ok(()) })
     }
 
     fn line(&mut self, line: &str) {

@@ -23,6 +23,7 @@ use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::tui::theme::Depth;
 use crate::util::output;
+use crate::util::terminal_safe::TerminalSafe;
 use crate::util::units::size;
 
 /// The examples shown at the end of `--help`.
@@ -90,7 +91,7 @@ fn write(file: &Path, text: &str, out: &mut dyn Write) -> anyhow::Result<()> {
         return Ok(Printer::Stdout.write_all(text.as_bytes())?);
     }
     output::create(file)
-        .and_then(|mut file| file.write_all(text.as_bytes()))
+        .and_then(|file| TerminalSafe::new(file).write_all(text.as_bytes()))
         .with_context(|| format!("writing {}", file.display()))?;
     writeln!(out, "{}: {}", file.display(), size(text.len() as u64))?;
     Ok(())

@@ -13,11 +13,12 @@ use anyhow::Context as _;
 use super::mix::Picked;
 use crate::cli::commands::outcome::OperationOutcome;
 use crate::safety::history::{self, HistoryRecord, Recorder};
+use crate::util::terminal_safe::TerminalSafe;
 
 /// An open history file.
 #[derive(Debug)]
 pub(crate) struct HistoryFile {
-    file: BufWriter<File>,
+    file: BufWriter<TerminalSafe<File>>,
     name: String,
     recorder: Recorder,
     started: Instant,
@@ -30,7 +31,7 @@ impl HistoryFile {
     pub(crate) fn create(path: &Path, clients: u64) -> anyhow::Result<Self> {
         let name = path.display().to_string();
         let file = crate::util::output::create(path).with_context(|| format!("opening the history {name}"))?;
-        let mut file = BufWriter::new(file);
+        let mut file = BufWriter::new(TerminalSafe::new(file));
         let error = writeln!(file, "{}", history::HEADER).err();
         let mut recorder = Recorder::new();
         for _ in 0..clients {
