@@ -31,7 +31,7 @@ use crate::model::{
 use crate::raft::{EventKind, Index};
 use crate::session::handle::is_settled;
 use crate::session::{Channels, Session};
-use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line};
+use crate::util::input::{COMMAND_LINE, SKIP_BYTES_MAX, check_line, endless_line};
 use crate::util::text::shell_word;
 
 /// The prefix of a command whose failure does not affect the exit code.
@@ -418,9 +418,8 @@ pub(super) async fn read_lines(
 ) {
     let mut bytes = Vec::new();
     for line in 1.. {
-        bytes.clear();
         let input_line = |text: &str| InputLine { line, text: text.to_owned() };
-        let read = match (&mut input).take(COMMAND_LINE.bytes + 1).read_until(b'\n', &mut bytes).await {
+        let read = match next_line(&mut input, &mut bytes).await {
             Ok(0) => return,
             Ok(_) => match check_line(line, &bytes, COMMAND_LINE).map(str::from_utf8) {
                 Ok(Ok(text)) => ReadLine::Line(input_line(text)),
@@ -437,24 +436,29 @@ pub(super) async fn read_lines(
                 return;
             }
         };
-        let is_overlong = bytes.len() as u64 > COMMAND_LINE.bytes && !bytes.ends_with(b"\n");
-        if commands.send(read).await.is_err() || (is_overlong && !skip_line((&mut input).take(SKIP_BYTES_MAX)).await) {
+        if commands.send(read).await.is_err() {
             return;
         }
     }
 }
 
-/// Discards the rest of the current line. Returns false if the input ends first.
-async fn skip_line(mut input: impl AsyncBufRead + Unpin) -> bool {
-    while let Ok(buffer @ [_, ..]) = input.fill_buf().await {
-        let end = buffer.iter().position(|byte| *byte == b'\n');
-        let used = end.map_or(buffer.len(), |end| end + 1);
-        input.consume(used);
-        if end.is_some() {
-            return true;
+/// Reads the next line into `bytes`, or the start of an overlong one, and returns how much that is.
+/// If `bytes` still holds the start of an overlong line, the rest of that line is skipped first.
+async fn next_line(mut input: impl AsyncBufRead + Unpin, bytes: &mut Vec<u8>) -> io::Result<usize> {
+    let mut skipped_bytes = 0;
+    loop {
+        let continues_line = bytes.len() as u64 > COMMAND_LINE.bytes && !bytes.ends_with(b"\n");
+        bytes.clear();
+        let count = (&mut input).take(COMMAND_LINE.bytes + 1).read_until(b'\n', bytes).await?;
+        if !continues_line {
+            return Ok(count);
+        }
+
+        skipped_bytes += count as u64;
+        if skipped_bytes >= SKIP_BYTES_MAX {
+            return Err(endless_line());
         }
     }
-    false
 }
 
 async fn write_lines(mut output: impl AsyncWrite + Unpin, mut lines: mpsc::Receiver<String>) -> io::Result<()> {

@@ -36,9 +36,15 @@ pub const TRACE_LINE: InputLimit = InputLimit { name: "trace line", bytes: 16 <<
 /// They are held in memory, to be sorted by time.
 pub const TRACES: InputLimit = InputLimit { name: "traces of a replay", bytes: 1 << 30 };
 
-/// When a line is too long, the rest of it is skipped, up to this many bytes. If there is still no
-/// newline, the input is treated as ended.
-pub(crate) const SKIP_BYTES_MAX: u64 = 64 << 20;
+/// When a line is too long, the rest of it is skipped, up to this many bytes. An input that still has
+/// no newline, such as `/dev/zero`, fails with [`endless_line`].
+pub(crate) const SKIP_BYTES_MAX: u64 = 1 << 30;
+
+/// Returns the error for an input whose line has not ended after [`SKIP_BYTES_MAX`].
+pub(crate) fn endless_line() -> io::Error {
+    let skipped = exact_size(SKIP_BYTES_MAX);
+    io::Error::new(io::ErrorKind::InvalidData, format!("a line has not ended after {skipped}, so the rest is not read"))
+}
 
 impl InputLimit {
     /// Fails if `bytes` exceeds the limit.
@@ -188,7 +194,7 @@ pub(crate) fn next_line(input: &mut impl BufRead, bytes: &mut Vec<u8>, limit: In
     if bytes.len() as u64 > limit.bytes && !bytes.ends_with(b"\n") {
         let skipped = input.take(SKIP_BYTES_MAX).skip_until(b'\n')?;
         if skipped as u64 == SKIP_BYTES_MAX {
-            return Ok(false);
+            return Err(endless_line());
         }
     }
     bytes.clear();

@@ -149,6 +149,19 @@ fn input_past_a_limit_is_refused_in_bounded_memory_and_time() {
 }
 
 #[test]
+fn line_input_goes_on_after_a_huge_line() {
+    let shell = Shell::new();
+    for (command, next, response) in [
+        ("client --endpoints lab:1 --timeout 1m", r#"{"op":7,"f":"get","k":"x"}"#, r#""op":7,"e":"ok""#),
+        ("--plain --memory -n 1", "wait leader", "= wait leader"),
+        ("core", "nonsense", "invalid JSON"),
+    ] {
+        let input = format!("head -c 70000000 /dev/zero; echo; echo '{next}'");
+        shell.expect(&format!("({input}) | raft-tui {command}"), 1, &["1 MiB", response]);
+    }
+}
+
+#[test]
 fn line_input_skips_blank_lines_and_reports_wrong_encoding() {
     let shell = with_recording();
     assert_eq!(shell.ok("sed G trace | raft-tui trace check -"), shell.ok("raft-tui trace check trace"));
