@@ -109,7 +109,7 @@ const KV_STORE_USERS: &[&str] = &[
     // This file translates key-value commands into etcd requests.
     "engine/etcd/clients.rs",
     // These commands list keys in pages.
-    "cli/commands/client.rs",
+    "cli/commands/client/request.rs",
     "cli/commands/submit.rs",
     "cli/notes.rs",
     // The history checker and the simulated clients depend on the meaning of key-value commands.

@@ -13,6 +13,8 @@ use crate::cli::errors::NotAllowed;
 use crate::machine::default_commands;
 use crate::model::ReadLevel;
 use crate::raft::NodeId;
+use crate::session::Session;
+use serde_json::{Value, json};
 use tokio::io::BufReader;
 
 use super::streams::{ChannelInput, SharedOutput};
@@ -70,39 +72,105 @@ async fn client_responses_match_golden_file() {
     guard.join().await;
 }
 
-#[tokio::test(start_paused = true)]
-async fn client_finishes_pending_requests_after_input_ends() {
-    let (session, guard) = started(3, &["wait leader"]).await;
-    let lines: Vec<String> =
-        (0..3_000).map(|op| format!("{{\"op\":{op},\"f\":\"incr\",\"k\":\"n\",\"a\":1}}\n")).collect();
-    let lines = lines.concat();
+/// Runs `client` to the end of its input, and returns its exit code and responses.
+async fn run_client(session: Session, arguments: &ClientArguments, input: String) -> (Exit, Vec<Value>) {
     let mut out = Vec::new();
-    let arguments = ClientArguments::default();
-    let input = std::io::Cursor::new(lines.into_bytes());
     let exit = client::run(
         ready(Ok(session)),
         tokio::sync::watch::channel(None).1,
-        &arguments,
-        input,
+        arguments,
+        std::io::Cursor::new(input.into_bytes()),
         &mut out,
         &mut Vec::new(),
         &ShutdownSignal::never(),
     )
     .await
     .expect("the command should run");
+
+    let text = String::from_utf8(out).expect("the output should be UTF-8");
+    let parse = |line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}"));
+    (exit, text.lines().map(parse).collect())
+}
+
+/// Returns `count` lines that each add 1 to `key`, and are numbered from 1.
+fn increments(key: &str, count: u64, timeout_ms: u64) -> String {
+    let line = |op| json!({"op": op, "f": "incr", "k": key, "a": 1, "timeout_ms": timeout_ms}).to_string() + "\n";
+    (1..=count).map(line).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_finishes_pending_requests_after_input_ends() {
+    let (session, guard) = started(3, &["wait leader"]).await;
+    let arguments = ClientArguments { unordered: true, ..ClientArguments::default() };
+    let (exit, answers) = run_client(session, &arguments, increments("n", 3_000, 5_000)).await;
     assert_eq!(exit, Exit::Success);
-    let answers: Vec<serde_json::Value> = String::from_utf8(out)
-        .expect("the output should be UTF-8")
-        .lines()
-        .map(|line| serde_json::from_str(line).unwrap_or_else(|error| panic!("{line}: {error}")))
-        .collect();
-    assert_eq!(answers.len(), 3_000);
-    let sums: Vec<u64> = answers.iter().filter(|answer| answer["e"] == "ok").filter_map(|a| a["r"].as_u64()).collect();
-    let mut sorted = sums.clone();
-    sorted.sort_unstable();
-    sorted.dedup();
-    assert_eq!(sorted.len(), sums.len(), "each increment gave another sum");
-    assert!(sums.len() > 1_000, "most of them were applied, {}", sums.len());
+
+    let mut sums: Vec<u64> = answers.iter().filter_map(|answer| answer["r"].as_u64()).collect();
+    sums.sort_unstable();
+    assert!(sums.into_iter().eq(1..=3_000), "each increment should give another sum");
+    guard.join().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn timeout_of_a_line_starts_at_its_turn() {
+    let (session, guard) = started(3, &["wait leader", "delay all 20ms"]).await;
+    let began = tokio::time::Instant::now();
+    let (exit, answers) = run_client(session, &ClientArguments::default(), increments("n", 100, 1_000)).await;
+    assert!(began.elapsed() > Duration::from_secs(1), "the last line should wait for longer than its timeout");
+
+    assert_eq!((exit, answers.len()), (Exit::Success, 100));
+    assert!(answers.iter().all(|answer| answer["r"] == answer["op"]), "{answers:?}");
+    guard.join().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn lines_that_wait_behind_a_timeout_fail_unsent() {
+    let (session, guard) = started(3, &["wait leader", "submit SET n 0", "delay all 100ms"]).await;
+    let input = increments("n", 1, 20) + &increments("n", 3, 60_000) + &increments("other", 1, 60_000);
+    let (exit, answers) = run_client(session.clone(), &ClientArguments::default(), input).await;
+    assert_eq!(exit, Exit::Failed);
+
+    let kinds: Vec<_> = answers.iter().map(|answer| answer["e"].as_str().unwrap()).collect();
+    assert!(matches!(kinds[..], ["info" | "fail", "fail", "fail", "fail", "ok"]), "{answers:?}");
+
+    // At most the first line has changed the key.
+    let (_, read) = run_client(session, &ClientArguments::default(), r#"{"op":1,"f":"get","k":"n"}"#.into()).await;
+    assert!(read[0]["r"] == "0" || read[0]["r"] == "1", "{read:?}");
+    guard.join().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn client_prints_replies_that_arrive_together_in_one_write() {
+    struct Writes(Vec<usize>);
+
+    impl std::io::Write for Writes {
+        fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+            self.0.push(String::from_utf8_lossy(bytes).lines().count());
+            Ok(bytes.len())
+        }
+
+        fn flush(&mut self) -> std::io::Result<()> {
+            Ok(())
+        }
+    }
+
+    let (session, guard) = started(3, &["wait leader"]).await;
+    let input: String = (0..500).map(|key| increments(&key.to_string(), 1, 60_000)).collect();
+    let mut writes = Writes(Vec::new());
+    let exit = client::run(
+        ready(Ok(session)),
+        tokio::sync::watch::channel(None).1,
+        &ClientArguments::default(),
+        std::io::Cursor::new(input.into_bytes()),
+        &mut writes,
+        &mut Vec::new(),
+        &ShutdownSignal::never(),
+    )
+    .await;
+
+    assert_eq!(exit.unwrap(), Exit::Success);
+    assert_eq!(writes.0.iter().sum::<usize>(), 500);
+    assert!(writes.0.len() < 100, "{:?}", writes.0);
     guard.join().await;
 }
 
@@ -263,7 +331,7 @@ async fn dry_run_refuses_what_a_real_run_refuses() {
         let exit = ctl::run(session.clone(), &arguments, &script, &mut out, &mut Vec::new(), &ShutdownSignal::never())
             .await
             .expect("the command should run");
-        let last = serde_json::Deserializer::from_slice(&out).into_iter::<serde_json::Value>().flatten().last();
+        let last = serde_json::Deserializer::from_slice(&out).into_iter::<Value>().flatten().last();
         (exit, last.expect("there should be a JSON line"))
     };
     for line in [

@@ -126,7 +126,7 @@ fn client_receives_all_of_many_large_replies() {
     let line = |op| format!("{{\"op\":{op},\"f\":\"cas\",\"k\":\"big\",\"a\":[\"y\",\"z\"]}}\n");
     fs::write(nodes.path("input"), (0..600).map(line).collect::<String>()).expect("the file should be writable");
     let input = fs::File::open(nodes.path("input")).expect("the file should open");
-    let printed = succeed(nodes.command("client").args(["-o", "jsonl", "--timeout", "60s"]).stdin(input));
+    let printed = succeed(nodes.command("client").args(["--unordered", "--timeout", "60s"]).stdin(input));
     assert_eq!(printed.matches("\"e\":\"ok\"").count(), 600);
 }
 
