@@ -11,7 +11,7 @@ use super::outcome::OperationOutcome;
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::{Exit, notes};
-use crate::machine::kv::{KEY_MAX, KvQuery, LIST_MAX, VALUE_MAX, print_word};
+use crate::machine::kv::{KEY_MAX, KvQuery, KvReply, LIST_MAX, VALUE_MAX, print_word};
 use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Answer, Operation, ReadLevel, RefusalCode, values};
@@ -159,7 +159,8 @@ pub(crate) async fn read(
     Ok(exit)
 }
 
-/// Prints a listing from its first page to its last, as the `set` operations that restore it.
+/// Prints a listing from its first page to its last, as the `set` operations that restore it. On
+/// etcd, all pages are read at the revision of the first.
 async fn print_all(
     session: &Session,
     first: Operation,
@@ -177,6 +178,7 @@ async fn print_all(
 
     let mut count = 0_usize;
     let mut oversized = 0_usize;
+    let mut leased_keys = 0_usize;
     loop {
         let read = Operation::Read { query: page.encode(), via, level };
         let reply = session.request(read, Some(arguments.endpoints.timeout_or_default())).await;
@@ -194,6 +196,13 @@ async fn print_all(
             }
         };
 
+        if let OperationOutcome::Ok { reply, .. } = &outcome
+            && let Ok(KvReply::EntriesAt { revision, leased, .. }) = KvReply::decode(reply)
+        {
+            page.revision = Some(revision);
+            leased_keys += leased;
+        }
+
         let mut lines = Vec::new();
         for (key, value) in entries {
             count += 1;
@@ -208,6 +217,11 @@ async fn print_all(
         }
         // If large values cut this page short, ask for fewer, so that etcd's next reply fits.
         page.limit = LIST_MAX.min(2 * entries.len() as u64);
+    }
+
+    if leased_keys > 0 {
+        let keys = counted(leased_keys, "key", "keys");
+        writeln!(err, "note: {keys} had a lease, which is not copied: after an import, such a key never expires")?;
     }
 
     // Another engine may hold more than our commands can carry.

@@ -32,6 +32,7 @@ const TARGET_VERSION: i32 = 0;
 const TARGET_VALUE: i32 = 3;
 
 const COMMANDS: &str = "on etcd, the commands are SET, DELETE, CAS, GET and LIST";
+const COMPACTED: &str = "etcd has compacted the revision at which the listing began; run it again";
 
 /// Returns the smallest key that is greater than all keys with `prefix`. In etcd, a single zero
 /// byte means that there is no upper bound.
@@ -108,15 +109,27 @@ impl Api {
             range.key = self.key(&page.start()).max(Bytes::from_static(&[0]));
             range.range_end = prefix_end(&self.key(&page.prefix));
             range.limit = page.limit.max(1);
+            range.revision = page.revision.unwrap_or_default();
         }
-        let RangeResponse { mut kvs, more } = self.range(range).await?;
+
+        let RangeResponse { header, mut kvs, more } = match self.range(range).await {
+            // The revision is gone for good, so another attempt would fail too.
+            Err(error) if error.message.contains("has been compacted") => {
+                return Ok(ClientOutcome::NotApplied { reason: COMPACTED.into() });
+            }
+            response => response?,
+        };
+
         let prefix = self.key(&[]).len();
         let reply = match page {
             None => KvReply::Value(kvs.pop().map(|pair| pair.value)),
-            Some(_) => KvReply::Entries(
-                kvs.into_iter().map(|it| (it.key.slice(prefix.min(it.key.len())..), it.value)).collect(),
+            Some(page) => KvReply::EntriesAt {
+                // The header has the current revision, even if an earlier one was read.
+                revision: page.revision.unwrap_or(header.unwrap_or_default().revision),
+                leased: kvs.iter().filter(|pair| pair.lease != 0).count(),
+                entries: kvs.into_iter().map(|it| (it.key.slice(prefix.min(it.key.len())..), it.value)).collect(),
                 more,
-            ),
+            },
         };
         Ok(ClientOutcome::Value { index: Index::ZERO, reply: reply.encode() })
     }

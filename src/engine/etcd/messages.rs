@@ -139,6 +139,9 @@ pub(super) struct KeyRange {
     pub(super) range_end: Bytes,
     #[prost(uint64, tag = "3")]
     pub(super) limit: u64,
+    /// Zero means the current revision.
+    #[prost(int64, tag = "4")]
+    pub(super) revision: i64,
     #[prost(bool, tag = "7")]
     pub(super) serializable: bool,
     #[prost(bool, tag = "9")]
@@ -151,10 +154,15 @@ pub(super) struct KeyValue {
     pub(super) key: Bytes,
     #[prost(bytes = "bytes", tag = "5")]
     pub(super) value: Bytes,
+    /// Zero means that the key has no lease.
+    #[prost(int64, tag = "6")]
+    pub(super) lease: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct RangeResponse {
+    #[prost(message, optional, tag = "1")]
+    pub(super) header: Option<ResponseHeader>,
     #[prost(message, repeated, tag = "2")]
     pub(super) kvs: Vec<KeyValue>,
     #[prost(bool, tag = "3")]

@@ -21,7 +21,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::lexer::{ParseError, Word, print_word, split_words};
-use super::listing::{KvPage, LATER_PAGE_FORMAT};
+use super::listing::{KvPage, LATER_PAGE_FORMAT, REVISION_PAGE_FORMAT};
 use super::{KEY_MAX, VALUE_MAX};
 use crate::machine::command_set::redacted;
 use crate::util::codec;
@@ -124,6 +124,17 @@ pub enum KvReply {
     Entries(Vec<(Bytes, Bytes)>, bool),
     /// The request was rejected for this reason and had no effect.
     Error(String),
+    /// etcd's reply to `LIST`.
+    EntriesAt {
+        /// The entries in key order.
+        entries: Vec<(Bytes, Bytes)>,
+        /// Whether more remain.
+        more: bool,
+        /// The revision that was read.
+        revision: i64,
+        /// How many of the entries have a lease, with which they expire.
+        leased: usize,
+    },
 }
 
 /// A decoding or validation error. Clients receive its message in [`KvReply::Error`].
@@ -248,11 +259,16 @@ impl KvQuery {
 
     /// Decodes a query and checks its limits.
     pub fn decode(bytes: &[u8]) -> Result<Self, KvError> {
-        let query = if let [LATER_PAGE_FORMAT, body @ ..] = bytes {
-            let (prefix, limit, after) = codec::decode(body).map_err(|_| KvError::Malformed)?;
-            Self::Page(KvPage { prefix, limit, after: Some(after) })
-        } else {
-            decode(bytes)?
+        let query = match bytes {
+            [LATER_PAGE_FORMAT, body @ ..] => {
+                let (prefix, limit, after) = codec::decode(body).map_err(|_| KvError::Malformed)?;
+                Self::Page(KvPage { prefix, limit, after: Some(after), revision: None })
+            }
+            [REVISION_PAGE_FORMAT, body @ ..] => {
+                let (prefix, limit, after, revision) = codec::decode(body).map_err(|_| KvError::Malformed)?;
+                Self::Page(KvPage { prefix, limit, after, revision: Some(revision) })
+            }
+            _ => decode(bytes)?,
         };
         query.check_limits()?;
         Ok(query)
@@ -277,7 +293,7 @@ impl KvQuery {
 
     fn print(&self, cells: usize) -> String {
         match self {
-            Self::Page(KvPage { prefix, limit, after: Some(after) }) => {
+            Self::Page(KvPage { prefix, limit, after: Some(after), .. }) => {
                 format!("LIST {} {limit} AFTER {}", print_word(prefix, cells), print_word(after, cells))
             }
             Self::Page(page) => page.to_list().print(cells),
@@ -319,8 +335,10 @@ impl KvReply {
             // for a value.
             Self::Value(None) => "(no such key)".to_owned(),
             Self::Value(Some(value)) => print_word(value, cells),
-            Self::Entries(entries, false) if entries.is_empty() => "(no entries)".to_owned(),
-            Self::Entries(entries, truncated) => {
+            Self::Entries(entries, false) | Self::EntriesAt { entries, more: false, .. } if entries.is_empty() => {
+                "(no entries)".to_owned()
+            }
+            Self::Entries(entries, truncated) | Self::EntriesAt { entries, more: truncated, .. } => {
                 let format_entry = |(key, value): &(Bytes, Bytes)| {
                     format!("{} = {}", print_word(key, cells), print_word(value, cells))
                 };
@@ -634,7 +652,7 @@ impl FromStr for KvQuery {
         }
         let query = if args.is_next("AFTER") {
             args.optional("AFTER");
-            Self::Page(KvPage { prefix, limit, after: Some(args.key("a key")?) })
+            Self::Page(KvPage { prefix, limit, after: Some(args.key("a key")?), revision: None })
         } else {
             Self::List { prefix, limit }
         };

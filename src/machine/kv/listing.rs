@@ -1,6 +1,7 @@
 //! Lists the keys of the store in pages.
 //!
-//! The first page is a plain `LIST`. A later page has a separate format version.
+//! The first page is a plain `LIST`. A later page has a separate format version, and so has one
+//! that asks for a revision. Only etcd has revisions, so a node is never sent the latter.
 
 use bytes::Bytes;
 
@@ -9,6 +10,9 @@ use crate::util::codec;
 
 /// The first byte of a query for a later page.
 pub(super) const LATER_PAGE_FORMAT: u8 = 2;
+
+/// The first byte of a query for a page at an earlier revision.
+pub(super) const REVISION_PAGE_FORMAT: u8 = 3;
 
 /// A query for one page of the entries whose keys start with a prefix.
 ///
@@ -24,17 +28,24 @@ pub struct KvPage {
     pub limit: u64,
     /// The key after which the page starts. It need not exist.
     pub after: Option<Bytes>,
+    /// The revision to read, from an earlier [`KvReply::EntriesAt`](super::KvReply::EntriesAt).
+    pub(crate) revision: Option<i64>,
 }
 
 impl KvPage {
     /// Returns the query for the first page, with as many entries as fit.
     pub fn first(prefix: impl Into<Bytes>) -> Self {
-        Self { prefix: prefix.into(), limit: LIST_MAX, after: None }
+        Self { prefix: prefix.into(), limit: LIST_MAX, after: None, revision: None }
     }
 
     /// Encodes the query.
     #[must_use]
     pub fn encode(&self) -> Bytes {
+        if let Some(revision) = self.revision {
+            let fields = (REVISION_PAGE_FORMAT, &self.prefix, self.limit, &self.after, revision);
+            return codec::encode(&fields).map_or_default(Bytes::from);
+        }
+
         let Some(after) = &self.after else { return self.to_list().encode() };
         codec::encode(&(LATER_PAGE_FORMAT, &self.prefix, self.limit, after)).map_or_default(Bytes::from)
     }
@@ -57,7 +68,7 @@ impl KvQuery {
     pub(crate) fn page(&self) -> Option<KvPage> {
         match self {
             Self::Get { .. } => None,
-            Self::List { prefix, limit } => Some(KvPage { prefix: prefix.clone(), limit: *limit, after: None }),
+            Self::List { prefix, limit } => Some(KvPage { limit: *limit, ..KvPage::first(prefix.clone()) }),
             Self::Page(page) => Some(page.clone()),
         }
     }

@@ -115,7 +115,9 @@ impl CommandSet for KvCommands {
             Ok(KvReply::Deleted(yes) | KvReply::Swapped { swapped: yes, .. }) => ReplyValue::Bool(yes),
             Ok(KvReply::Number(number)) => ReplyValue::Number(number),
             Ok(KvReply::Value(value)) => value.map_or(ReplyValue::Missing, ReplyValue::Bytes),
-            Ok(KvReply::Entries(entries, more)) => ReplyValue::Entries { entries, more },
+            Ok(KvReply::Entries(entries, more) | KvReply::EntriesAt { entries, more, .. }) => {
+                ReplyValue::Entries { entries, more }
+            }
             Ok(KvReply::Error(reason)) => ReplyValue::Refused(reason),
             Err(_) => ReplyValue::Bytes(Bytes::copy_from_slice(reply)),
         }

@@ -99,9 +99,8 @@ impl KvStore {
     pub fn ask(&self, query: &KvQuery) -> KvReply {
         match query {
             KvQuery::Get { key } => KvReply::Value(self.get(key).map(Bytes::copy_from_slice)),
-            KvQuery::List { prefix, limit } => {
-                self.list(&KvPage { prefix: prefix.clone(), limit: *limit, after: None })
-            }
+            KvQuery::List { prefix, limit } => self.list(&KvPage { limit: *limit, ..KvPage::first(prefix.clone()) }),
+            KvQuery::Page(KvPage { revision: Some(_), .. }) => KvReply::Error("this store has no revisions".to_owned()),
             KvQuery::Page(page) => self.list(page),
         }
     }

@@ -169,7 +169,9 @@ impl HistoryEvent {
             KvReply::Swapped { swapped, .. } => CallResult::Bool(*swapped),
             KvReply::Number(number) => CallResult::Number(*number),
             KvReply::Value(value) => CallResult::Value(value.clone()),
-            KvReply::Entries(..) => return Self::Fail { reason: "this format does not support LIST".to_owned() },
+            KvReply::Entries(..) | KvReply::EntriesAt { .. } => {
+                return Self::Fail { reason: "this format does not support LIST".to_owned() };
+            }
             KvReply::Error(reason) => return Self::Fail { reason: reason.clone() },
         };
         Self::Ok { result, term, index }
