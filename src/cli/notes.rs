@@ -4,24 +4,13 @@ use crate::machine::kv::{KvQuery, LIST_MAX, PREVIEW_ENTRIES, print_word};
 use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::{Answer, Operation};
 use crate::node::ClientOutcome;
-use crate::util::text::{is_safe, safe, shell_word};
+use crate::util::text::{is_safe, shell_word};
 
-/// Returns notes on the shell words of a write or a read. The words may be intended, so they are still sent.
-pub(super) fn on_words(words: &[String], operation: &Operation, commands: &dyn CommandSet) -> Vec<String> {
-    let mut notes = Vec::new();
+/// Returns a note if shell words contain an invisible character. It may be intended, so they are still sent.
+pub(super) fn on_words(words: &[String]) -> Option<String> {
     let is_hidden = |c: &char| !c.is_ascii() && !is_safe(c.encode_utf8(&mut [0; 4]));
-    if let Some(hidden) = words.iter().flat_map(|word| word.chars()).find(is_hidden) {
-        notes.push(format!("note: the input contains the invisible character U+{:04X}", u32::from(hidden)));
-    }
-    if !matches!(operation, Operation::Submit { .. }) || !machine::is_default(commands) {
-        return notes;
-    }
-    // The note does not repeat the value, which may be a secret.
-    if words.iter().skip(1).any(|word| word.starts_with(['"', '\''])) {
-        let advice = r#"to keep them, add the other kind around them, as in "'\"text\"'""#;
-        notes.push(format!("note: the quotes around a key or value are not stored; {advice}"));
-    }
-    notes
+    let hidden = words.iter().flat_map(|word| word.chars()).find(is_hidden)?;
+    Some(format!("note: the input contains the invisible character U+{:04X}", u32::from(hidden)))
 }
 
 /// Returns a note if a listing leaves out keys, or if its prefix matches none.
@@ -33,14 +22,14 @@ pub(super) fn on_listing(operation: &Operation, value: &ReplyValue, commands: &d
         return None;
     }
     let page = KvQuery::decode(query).ok()?.page()?;
-    let prefix = if page.prefix.is_empty() { "''".to_owned() } else { argument(&page.prefix) };
     match entries.last() {
-        Some((last, _)) if *more => Some(format!(
-            "note: there are more keys; --all lists them all, and the next page is: read LIST {prefix} {LIST_MAX} AFTER {}",
-            argument(last)
-        )),
+        Some((last, _)) if *more => {
+            let next = next_page(&page.prefix, last).map_or_default(|next| format!(", and the next page is: {next}"));
+            Some(format!("note: there are more keys; --all lists them all{next}"))
+        }
         None if !page.prefix.is_empty() && page.after.is_none() => Some(format!(
-            "note: no key starts with {prefix}, which is a prefix and not a pattern or a file; `read LIST --all` lists all keys"
+            "note: no key starts with {}, which is a prefix and not a pattern or a file; `read LIST --all` lists all keys",
+            print_word(&page.prefix, usize::MAX)
         )),
         _ => None,
     }
@@ -55,6 +44,16 @@ pub(super) fn on_preview(answer: &Answer, commands: &dyn CommandSet) -> Option<&
         .then_some("note: there are more keys; continue with AFTER and the last key, or use `raft-tui read LIST --all`")
 }
 
-fn argument(key: &[u8]) -> String {
-    safe(&shell_word(&print_word(key, usize::MAX)))
+/// Returns the command that lists the keys after `last`, if both can be written as arguments.
+fn next_page(prefix: &[u8], last: &[u8]) -> Option<String> {
+    Some(format!("read LIST {} {LIST_MAX} AFTER {}", argument(prefix)?, argument(last)?))
+}
+
+/// Quotes a key for the shell, unless it is unsafe to print or could be taken for a flag.
+fn argument(key: &[u8]) -> Option<String> {
+    let key = str::from_utf8(key).ok()?;
+    if !is_safe(key) || key.starts_with('-') {
+        return None;
+    }
+    Some(shell_word(key))
 }

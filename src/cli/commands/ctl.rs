@@ -385,10 +385,10 @@ pub async fn run(
         {
             writeln!(err, "{}; before the change: {}", plan.tolerance(), plan.before)?;
         }
-        if let Script::Words(words) = script {
-            for note in notes::on_words(words, &operation, session.commands) {
-                writeln!(err, "{note}")?;
-            }
+        if let Script::Words(words) = script
+            && let Some(note) = notes::on_words(words)
+        {
+            writeln!(err, "{note}")?;
         }
         let forecast = forecast_document(&session.latest(), &operation);
         let answer = tokio::select! {

@@ -519,7 +519,7 @@ impl Headless {
                     check::run(session, endpoints.groups()?, endpoints.origin_file(), arguments, out).await
                 }
                 Self::Submit(arguments) => submit::submit(session, arguments, out, err).await,
-                Self::Read(arguments) => submit::read(session, arguments, out, err).await,
+                Self::Read(arguments) => submit::read(session, arguments, io::stdout().is_terminal(), out, err).await,
                 Self::Ctl(arguments) => ctl::run(session, arguments, &script.unwrap_or_default(), out, err, &end).await,
                 Self::Load(arguments) => {
                     load::run(session, arguments, endpoints.resolve()?.cluster.production, out, err, &end).await

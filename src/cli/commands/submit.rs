@@ -11,7 +11,7 @@ use super::outcome::OperationOutcome;
 use super::{Endpoints, Output, OutputArguments};
 use crate::cli::errors::{NotAllowed, UsageError};
 use crate::cli::{Exit, notes};
-use crate::machine::kv::{KEY_MAX, KvQuery, KvReply, LIST_MAX, VALUE_MAX, print_word};
+use crate::machine::kv::{KEY_MAX, KvQuery, KvReply, LIST_MAX, VALUE_MAX};
 use crate::machine::{self, CommandSet, ReplyValue};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{Answer, Operation, ReadLevel, RefusalCode, values};
@@ -26,6 +26,9 @@ pub(crate) const SUBMIT_EXAMPLE: &str = "Examples:
   raft-tui submit INCR hits --via n2
   raft-tui submit CAS city NONE Oslo -o json
 
+A key or value that is its own argument is stored exactly as it is. Only NONE in
+upper case expects a missing key.
+
 Exit codes: 0 applied; 1 not swapped, or rejected by the state machine; 5 not
 applied, so it is safe to retry; 7 it may still be applied; 75 no space.";
 
@@ -37,6 +40,9 @@ pub(crate) const READ_EXAMPLE: &str = "Examples:
   raft-tui read LIST --all > keys.jsonl
   raft-tui read photo --raw > photo.png
   raft-tui read city --level local --via n3
+
+A value is printed unchanged, with a newline. Only on a terminal is it quoted
+and escaped where necessary.
 
 Exit codes: 0 read; 1 the key does not exist; 5 the cluster did not answer.";
 
@@ -99,13 +105,18 @@ fn parse(
     Grammar::new(commands).parse(&format!("{verb} {via}{}", commands.join_words(words)))
 }
 
-/// Returns the words of a query. A single argument that is not a valid query is a key, such as `New York`.
-fn query_words(words: &[String], commands: &dyn CommandSet) -> Vec<String> {
+/// Returns the words of a query. A single argument other than `LIST` is a key, whatever it contains.
+fn query_words(words: &[String], commands: &dyn CommandSet) -> Result<Vec<String>, UsageError> {
+    if !machine::is_default(commands) {
+        return Ok(words.to_vec());
+    }
     match words {
-        [key] if machine::is_default(commands) && !key.is_empty() && commands.parse_query(key).is_err() => {
-            vec!["GET".to_owned(), print_word(key.as_bytes(), usize::MAX)]
+        [first, ..] if first == "LIST" => Ok(words.to_vec()),
+        [key] => Ok(vec!["GET".to_owned(), key.clone()]),
+        [first, ..] if first.eq_ignore_ascii_case("LIST") => {
+            Err(UsageError(format!("`{first}` is a key here: to list keys, write LIST in upper case")))
         }
-        _ => words.to_vec(),
+        _ => Ok(words.to_vec()),
     }
 }
 
@@ -117,7 +128,7 @@ pub async fn submit(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let operation = parse(session.commands, "submit", arguments.via, &arguments.command)?;
-    for note in notes::on_words(&arguments.command, &operation, session.commands) {
+    if let Some(note) = notes::on_words(&arguments.command) {
         writeln!(err, "{note}")?;
     }
     let timeout = arguments.endpoints.timeout_or_default();
@@ -125,14 +136,15 @@ pub async fn submit(
     if let Ok(Answer::Refused { code: RefusalCode::AccessDenied, message }) = response {
         return Err(NotAllowed(message).into());
     }
-    let options = PrintOptions { output: arguments.output.output, raw: false, is_read: false };
+    let options = PrintOptions { output: arguments.output.output, form: ValueForm::Notation, is_read: false };
     print_outcome(&OperationOutcome::from_result(response, session.commands), session.commands, options, out, err)
 }
 
-/// Runs a query and prints the value.
+/// Runs a query and prints the value. `is_terminal` says whether `out` is a terminal.
 pub(crate) async fn read(
     session: Session,
     arguments: &ReadArguments,
+    is_terminal: bool,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
@@ -140,8 +152,8 @@ pub(crate) async fn read(
         ReadLevel::Linearizable => "read".to_owned(),
         level => format!("read {}", level.name()),
     };
-    let operation = parse(session.commands, &verb, arguments.via, &query_words(&arguments.query, session.commands))?;
-    for note in notes::on_words(&arguments.query, &operation, session.commands) {
+    let operation = parse(session.commands, &verb, arguments.via, &query_words(&arguments.query, session.commands)?)?;
+    if let Some(note) = notes::on_words(&arguments.query) {
         writeln!(err, "{note}")?;
     }
     if arguments.all {
@@ -149,7 +161,16 @@ pub(crate) async fn read(
     }
     let reply = session.request(operation.clone(), Some(arguments.endpoints.timeout_or_default())).await;
     let outcome = OperationOutcome::from_result(reply, session.commands);
-    let options = PrintOptions { output: arguments.output.output, raw: arguments.raw, is_read: true };
+
+    // Only another state machine knows how to print its replies, which may be binary.
+    let form = if arguments.raw {
+        ValueForm::Raw
+    } else if is_terminal || !machine::is_default(session.commands) {
+        ValueForm::Notation
+    } else {
+        ValueForm::Line
+    };
+    let options = PrintOptions { output: arguments.output.output, form, is_read: true };
     let exit = print_outcome(&outcome, session.commands, options, out, err)?;
     if let OperationOutcome::Ok { value, .. } = &outcome
         && let Some(note) = notes::on_listing(&operation, value, session.commands)
@@ -237,18 +258,29 @@ async fn print_all(
     Ok(Exit::Success)
 }
 
+/// How a value is printed as text.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ValueForm {
+    /// With the quotes and escapes of the prompt, which are safe for a terminal.
+    Notation,
+    /// Unchanged, followed by a newline.
+    Line,
+    /// Unchanged.
+    Raw,
+}
+
 /// The options for printing an outcome.
 #[derive(Clone, Copy)]
 struct PrintOptions {
     output: Output,
-    raw: bool,
+    form: ValueForm,
     is_read: bool,
 }
 
 fn print_outcome(
     outcome: &OperationOutcome,
     commands: &dyn CommandSet,
-    PrintOptions { output, raw, is_read }: PrintOptions,
+    PrintOptions { output, form, is_read }: PrintOptions,
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
@@ -257,7 +289,8 @@ fn print_outcome(
     }
     match outcome {
         OperationOutcome::Ok { reply, value, .. } if output == Output::Table => match value {
-            ReplyValue::Bytes(bytes) if raw => out.write_all(bytes)?,
+            ReplyValue::Bytes(bytes) if form == ValueForm::Raw => out.write_all(bytes)?,
+            ReplyValue::Bytes(bytes) if form == ValueForm::Line => out.write_all(&[bytes, &b"\n"[..]].concat())?,
             // Report a missing key on standard error, so that `value=$(raft-tui read key)` does not
             // mistake the message for a value.
             ReplyValue::Missing if is_read => writeln!(err, "{}", commands.print_reply(reply))?,

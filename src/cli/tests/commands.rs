@@ -182,7 +182,10 @@ fn joining_command_words_quotes_only_those_that_need_it() {
     assert_eq!(line(&["SET city Oslo"]), "SET city Oslo");
     assert_eq!(line(&["SET", "city", "New York"]), "SET city \"New York\"");
     assert_eq!(line(&["SET", "a", ""]), "SET a \"\"");
-    assert_eq!(line(&["CAS", "a", "\"NONE\"", "b"]), "CAS a \"NONE\" b");
+    assert_eq!(line(&["CAS", "a", "\"NONE\"", "b"]), r#"CAS a "\"NONE\"" b"#);
+    assert_eq!(line(&["CAS", "a", "NONE", "b"]), "CAS a NONE b");
+    assert_eq!(line(&["cas", "list", "none", "b"]), r#"cas "list" "none" b"#);
+    assert_eq!(line(&["read", "via", "n2", "get", "get"]), r#"read via n2 get "get""#);
     assert_eq!(line(&["SET", "a", "say \"hi\" now"]), "SET a \"say \\\"hi\\\" now\"");
 }
 
@@ -192,7 +195,7 @@ async fn read_prints_raw_bytes_and_submit_prints_json() {
     let mut out = Vec::new();
     let mut err = Vec::new();
     let arguments = ReadArguments { query: words("city"), raw: true, ..ReadArguments::default() };
-    let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("the command should run");
+    let exit = submit::read(session, &arguments, false, &mut out, &mut err).await.expect("the command should run");
     assert_eq!((exit, out.as_slice(), err.as_slice()), (Exit::Success, &b"New\nYork"[..], &b""[..]));
     guard.join().await;
 
@@ -221,7 +224,7 @@ async fn only_local_reads_succeed_without_quorum() {
         let mut err = Vec::new();
         let mut arguments = ReadArguments { query: words("city"), level, via, ..ReadArguments::default() };
         arguments.endpoints.timeout = Some(Duration::from_secs(if answered { 30 } else { 1 }));
-        let exit = submit::read(session, &arguments, &mut out, &mut err).await.expect("the command should run");
+        let exit = submit::read(session, &arguments, false, &mut out, &mut err).await.expect("the command should run");
         let expected = if answered { (Exit::Success, &b"Oslo\n"[..]) } else { (Exit::Unreachable, &b""[..]) };
         assert_eq!((exit, out.as_slice()), expected, "{level:?} via {via:?}: {}", String::from_utf8_lossy(&err));
         guard.join().await;

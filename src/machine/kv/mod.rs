@@ -50,6 +50,17 @@ pub fn parse_query(line: &str) -> Result<Bytes, ParseError> {
     Ok(line.parse::<KvQuery>()?.encode())
 }
 
+/// Returns whether a shell argument is a key or a value, but would be a keyword in a line.
+fn is_mistaken_for_keyword(word: &str, is_last: bool) -> bool {
+    match word.to_ascii_uppercase().as_str() {
+        // These stand where a key or a value can stand too, so only their case tells them apart.
+        keyword @ ("LIST" | "NONE") => word != keyword,
+        // These need a word after them.
+        "GET" | "VIA" => is_last,
+        _ => false,
+    }
+}
+
 /// The command set of the key-value store.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct KvCommands;
@@ -75,18 +86,26 @@ impl CommandSet for KvCommands {
         !matches!(KvCommand::decode(command), Ok(KvCommand::Delete { .. }))
     }
 
-    /// Joins command-line words into one line. A single word is taken to be the complete line.
-    /// Otherwise, words that are empty or contain whitespace are quoted.
+    /// Joins command-line words into one line, in which each key and value means exactly its word. A
+    /// single word is taken to be the complete line.
     fn join_words(&self, words: &[String]) -> String {
-        let quoted = |word: &String| {
-            let is_quoted = word.starts_with(['"', '\'']);
-            let needs_quotes = word.is_empty() || (word.contains(char::is_whitespace) && !is_quoted);
-            if needs_quotes { print_word(word.as_bytes(), usize::MAX) } else { word.clone() }
-        };
-        match words {
-            [line] => line.clone(),
-            words => words.iter().map(quoted).collect::<Vec<_>>().join(" "),
+        if let [line] = words {
+            return line.clone();
         }
+
+        let mut joined = Vec::new();
+        for (position, word) in (1..).zip(words) {
+            let is_split_or_unquoted =
+                word.is_empty() || word.contains(char::is_whitespace) || word.starts_with(['"', '\'']);
+            if is_split_or_unquoted {
+                joined.push(print_word(word.as_bytes(), usize::MAX));
+            } else if is_mistaken_for_keyword(word, position == words.len()) {
+                joined.push(format!("\"{word}\""));
+            } else {
+                joined.push(word.clone());
+            }
+        }
+        joined.join(" ")
     }
 
     fn describe_command(&self, command: &[u8]) -> String {

@@ -59,6 +59,7 @@ mod recorder;
 mod repeated_commands;
 mod resource_faults;
 mod restored_disks;
+mod round_trips;
 mod routes;
 mod scripts;
 mod second_cluster;
