@@ -265,7 +265,7 @@ fn input_errors_appear_once_and_show_valid_syntax() {
 #[ignore = "real time"]
 fn jsonl_client_fails_each_request_at_its_timeout_when_cluster_is_down() {
     let mut nodes = Nodes::start(1, false);
-    let mut client = program(&["client", "-o", "jsonl", "--endpoints", &nodes.address(1)])
+    let mut client = program(&["client", "--unordered", "--endpoints", &nodes.address(1)])
         .spawn()
         .expect("the process should start");
     let mut input = client.stdin.take().expect("the stream should be piped");
