@@ -202,7 +202,10 @@ impl Bench<'_> {
 
     async fn step(&self, report: &mut Report, system: &System, step: Step) {
         let is_able = self.options.nodes <= system.kind.nodes_max();
-        if !is_able || step.profile == Profile::Reads && !system.kind.reads() {
+
+        // `raft-tui load` starts with keys of its own, so a run that only reads would find none.
+        let can_read = system.kind.reads() && !system.own_load;
+        if !is_able || step.profile == Profile::Reads && !can_read {
             return;
         }
         let measured =
@@ -274,12 +277,19 @@ impl Bench<'_> {
         Ok(after.since(before, seen.done, run))
     }
 
-    /// Runs a measurement with `raft-tui load` as the load generator.
+    /// Measures writes with `raft-tui load` as the load generator.
     async fn measure_own_load(&self, system: &System, step: Step) -> anyhow::Result<Run> {
         let mut cluster = self.cluster(system, self.tracing(step)).await?;
-        let load = async |mix: &str, duration: Duration| -> anyhow::Result<serde_json::Value> {
+        let load = async |duration: Duration| -> anyhow::Result<serde_json::Value> {
             let mut command = tokio::process::Command::new(&system.program);
-            command.args(["load", "--json", "--mix", mix, "--endpoints", &cluster.layout.client_addresses().join(",")]);
+            command.args([
+                "load",
+                "--json",
+                "--mix",
+                "set=1",
+                "--endpoints",
+                &cluster.layout.client_addresses().join(","),
+            ]);
             command.args(["--clients", &step.clients.to_string(), "--value-size", &step.value_bytes.to_string()]);
             command.args(["--keys", &KEYS.to_string(), "--duration", &format!("{}s", duration.as_secs())]);
             let output = command.stdin(Stdio::null()).kill_on_drop(true).output().await?;
@@ -287,14 +297,12 @@ impl Bench<'_> {
             ensure!(output.status.success(), "raft-tui load ended with {}: {}", output.status, said.trim());
             Ok(serde_json::from_slice(&output.stdout)?)
         };
-        // The warm-up also creates the keys that a read measurement needs.
-        load("set=1", WARM_UP).await?;
-        let (mix, part) = if step.profile == Profile::Reads { ("get=1", "reads") } else { ("set=1", "writes") };
+        load(WARM_UP).await?;
         let before = Used::now(&cluster);
-        let said = load(mix, Duration::from_secs(self.options.seconds)).await?;
+        let said = load(Duration::from_secs(self.options.seconds)).await?;
         let after = Used::now(&cluster);
         cluster.check()?;
-        let number = |name: &str| said[part][name].as_u64().with_context(|| format!("no {name} in {said}"));
+        let number = |name: &str| said["writes"][name].as_u64().with_context(|| format!("no {name} in {said}"));
         let latencies = Latencies {
             p50_us: number("p50_us")?,
             p99_us: number("p99_us")?,
@@ -302,7 +310,7 @@ impl Bench<'_> {
             max_us: number("max_us")?,
         };
         let run = Run {
-            per_second: said[part]["per_second"].as_f64().context("no rate")?,
+            per_second: said["writes"]["per_second"].as_f64().context("no rate")?,
             latencies,
             failed: said["failed"].as_u64().unwrap_or(0) + said["unknown"].as_u64().unwrap_or(0),
             peak_memory_kib: cluster.peak_memory_kib(),
