@@ -159,7 +159,7 @@ pub(crate) fn parse_bytes(value: &Value) -> Option<Bytes> {
     }
 }
 
-fn parse_call(fields: &Value) -> Option<Call> {
+pub(crate) fn parse_call(fields: &Value) -> Option<Call> {
     let argument = &fields["a"];
     match fields["f"].as_str()? {
         "get" => Some(Call::Get),

@@ -16,7 +16,9 @@ mod recorder;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub(crate) use line::{HEADER, line, parse, parse_bytes, text};
+#[cfg(test)]
+pub(crate) use line::parse;
+pub(crate) use line::{HEADER, line, parse_bytes, parse_call, text};
 pub use line::{InvalidHistory, InvalidRecord, read};
 pub use recorder::Recorder;
 

@@ -10,7 +10,7 @@ use crate::cli::commands::outcome::operation;
 use crate::machine::kv::{KEY_MAX, KvPage, LIST_DEFAULT, LIST_MAX};
 use crate::model::{Operation, ReadLevel};
 use crate::raft::NodeId;
-use crate::safety::history::{self, HistoryEvent, HistoryRecord, InvalidRecord};
+use crate::safety::history;
 use crate::util::codec::describe_json_error;
 use crate::util::text::{clip, sanitize_str};
 
@@ -52,7 +52,7 @@ fn example(f: &str) -> &'static str {
 
 /// Parses one input line.
 pub(super) fn parse_request(line: &str, default_timeout: Duration) -> Result<ParsedRequest, InvalidRequest> {
-    let mut fields: Value = serde_json::from_str(line).map_err(|error| {
+    let fields: Value = serde_json::from_str(line).map_err(|error| {
         let problem = describe_json_error(&error);
         InvalidRequest::without_id(format!("{problem}; write one object per line, as in {}", example("get")))
     })?;
@@ -66,7 +66,7 @@ pub(super) fn parse_request(line: &str, default_timeout: Duration) -> Result<Par
         return Err(InvalidRequest::without_id(format!("{message} {}", example("get"))));
     }
 
-    read_fields(op.clone(), &mut fields, default_timeout).map_err(|message| InvalidRequest { op, message })
+    read_fields(op.clone(), &fields, default_timeout).map_err(|message| InvalidRequest { op, message })
 }
 
 /// Refuses an unknown operation, and a field that the operation would ignore.
@@ -90,7 +90,7 @@ fn check_names(fields: &Value) -> Result<(), String> {
     Ok(())
 }
 
-fn read_fields(op: Value, fields: &mut Value, default_timeout: Duration) -> Result<ParsedRequest, String> {
+fn read_fields(op: Value, fields: &Value, default_timeout: Duration) -> Result<ParsedRequest, String> {
     check_names(fields)?;
     let timeout = match &fields["timeout_ms"] {
         Value::Null => default_timeout,
@@ -121,31 +121,21 @@ fn read_fields(op: Value, fields: &mut Value, default_timeout: Duration) -> Resu
         return Ok(ParsedRequest { op, operation, scope: Scope::Prefix(page.prefix), timeout });
     }
 
-    // Requests have the same fields as history records, so reuse the history parser.
-    fields["e"] = "invoke".into();
-    fields["c"] = "c1".into();
-    fields["op"] = 0.into();
-    fields["t"] = 0.into();
-    fields["n"] = Value::Null;
-    match history::parse(&fields.to_string()) {
-        Ok(HistoryRecord { event: HistoryEvent::Invoke { key, call, .. }, .. }) => {
-            let mut operation = operation(key.clone(), call, via);
-            match &mut operation {
-                Operation::Read { level, .. } => *level = requested,
-                _ if requested != ReadLevel::Linearizable => {
-                    return Err("the field `level` is only for `get` and `list`".into());
-                }
-                _ => {}
-            }
-            Ok(ParsedRequest { op, operation, scope: Scope::Key(key), timeout })
-        }
-        Err(InvalidRecord::Field { field, .. }) => {
-            let example = example(fields["f"].as_str().unwrap_or_default());
-            Err(format!("the field `{field}` is missing or invalid; write it as in {example}"))
-        }
-        Ok(_) => Err("not a valid operation".into()),
-        Err(error) => Err(sanitize_str(&error.to_string())),
+    // Requests have the same fields as history records.
+    let invalid = |field| {
+        let example = example(fields["f"].as_str().unwrap_or_default());
+        format!("the field `{field}` is missing or invalid; write it as in {example}")
+    };
+    let key = history::parse_bytes(&fields["k"]).ok_or_else(|| invalid("k"))?;
+    let call = history::parse_call(fields).ok_or_else(|| invalid("a"))?;
+
+    let mut operation = operation(key.clone(), call, via);
+    if let Operation::Read { level, .. } = &mut operation {
+        *level = requested;
+    } else if requested != ReadLevel::Linearizable {
+        return Err("the field `level` is only for `get` and `list`".into());
     }
+    Ok(ParsedRequest { op, operation, scope: Scope::Key(key), timeout })
 }
 
 /// Reads the fields of the operation `list`, all of which are optional.
