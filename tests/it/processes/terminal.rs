@@ -6,6 +6,7 @@ use crate::support::allow_list::{AllowList, Source};
 use crate::support::command::clean_command;
 use crate::support::nodes::PROGRAM;
 use crate::support::processes::Nodes;
+use crate::support::shell::Shell;
 use crate::support::terminal::Terminal;
 use crate::support::wait::until;
 
@@ -358,4 +359,44 @@ fn terminal_without_a_size_gets_80x24() {
         .until("the keys in the last row", |screen| screen.lines().nth(23).is_some_and(|row| row.contains("q quit")));
     terminal.press("q");
     assert!(terminal.wait().success());
+}
+
+#[test]
+fn list_of_drills_has_each_drill_file_or_its_error() {
+    let shell = Shell::new();
+    let drill =
+        "[drill]\nname = 'd'\nhypothesis = 'the last one'\n[[step]]\nfault = 'crash leader'\nexpect = ['up == 2']";
+    for number in 0..250 {
+        shell.write(&format!("a{number}.toml"), "other = 1");
+    }
+    shell.write("latin.toml", [b"# caf\xe9\n", drill.as_bytes()].concat());
+    shell.write("typo.toml", drill.replace("hypothesis", "hypotesis"));
+    shell.write("z.toml", drill);
+
+    let script = format!("cd '{}' && exec '{PROGRAM}' --nodes 3 --pace real --memory", shell.path("").display());
+    let mut terminal = Terminal::start_program(200, 60, "sh", &["-c", &script]);
+    terminal.until_shown("LEADER");
+    terminal.press("D");
+    for text in ["latin.toml", "typo.toml", "the last one"] {
+        terminal.until_shown(text);
+    }
+    assert!(!terminal.screen().contains("a1.toml"));
+}
+
+#[test]
+fn dashboard_clears_a_terminal_that_has_no_alternate_screen() {
+    let script = format!(
+        "printf '%01900d' 0 | tr 0 @; read _; NO_COLOR=1 '{PROGRAM}' --nodes 3 --memory; printf prompt; read _"
+    );
+    let mut terminal = Terminal::start_program(80, 24, "sh", &["-c", &script]);
+    terminal.until_shown("@@@");
+    terminal.lose_alternate_screen();
+    terminal.press("\r");
+    terminal.until_shown("quit");
+    assert!(!terminal.is_alternate_screen() && !terminal.screen().contains("@@"), "{}", terminal.screen());
+
+    terminal.press("q");
+    terminal.until("the prompt in the last row", |screen| {
+        screen.lines().nth(23).is_some_and(|row| row.starts_with("prompt"))
+    });
 }

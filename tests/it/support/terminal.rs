@@ -41,6 +41,7 @@ pub struct Terminal {
 struct Parsers {
     screen: vt100::Parser,
     allow_list: AllowList,
+    has_alternate_screen: bool,
 }
 
 /// Returns a command with the environment variables of a typical terminal.
@@ -91,7 +92,8 @@ impl Terminal {
             command.env("HOME", home.path()).current_dir(&home).spawn(device).expect("the process should start");
         let non_zero = |length| NonZeroU16::new(length).expect("the size should not be zero");
         let screen = vt100::Parser::new(non_zero(rows), non_zero(columns), 0);
-        let parsers = Arc::new(Mutex::new(Parsers { screen, allow_list: AllowList::new(source) }));
+        let parsers =
+            Arc::new(Mutex::new(Parsers { screen, allow_list: AllowList::new(source), has_alternate_screen: true }));
         let output = Arc::clone(&master);
         let closed = Arc::new(AtomicBool::new(false));
         let reader = std::thread::spawn({
@@ -105,11 +107,22 @@ impl Terminal {
                     }
                     let mut parsers = parsers.lock().unwrap_or_else(PoisonError::into_inner);
                     parsers.allow_list.read(&bytes[..count]);
-                    parsers.screen.process(&bytes[..count]);
+                    if parsers.has_alternate_screen {
+                        parsers.screen.process(&bytes[..count]);
+                    } else {
+                        parsers
+                            .screen
+                            .process(String::from_utf8_lossy(&bytes[..count]).replace("?1049", "?9").as_bytes());
+                    }
                 }
             }
         });
         Self { child, master: Some(master), closed, parsers, reader, _home: home }
+    }
+
+    /// Ignores requests for the alternate screen from now on, as GNU screen does by default.
+    pub fn lose_alternate_screen(&self) {
+        self.parsers().has_alternate_screen = false;
     }
 
     pub fn id(&self) -> u32 {
