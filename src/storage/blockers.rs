@@ -59,7 +59,7 @@ pub(crate) enum Unblocked {
     AlreadyGone,
 }
 
-/// Why nothing was deleted.
+/// Why nothing was changed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum UnblockError {
     #[error("{0} holds no node's data: check --data-dir")]
@@ -102,6 +102,21 @@ pub(crate) fn unblock(dir: &Path, blocker: Blocker) -> Result<Unblocked, Unblock
     // Also if the file was gone, because an interrupted run may not have come this far.
     durable::sync_dir(dir).context("syncing", dir)?;
     Ok(if exists { Unblocked::Deleted } else { Unblocked::AlreadyGone })
+}
+
+/// Durably writes `removed` to the data directory `dir`, so that no node starts on its outdated data.
+pub(crate) fn retire(dir: &Path) -> Result<(), UnblockError> {
+    if !holds_a_node(dir) {
+        return Err(UnblockError::NoNode(dir.to_owned()));
+    }
+
+    // If the file is there, it may say that the cluster has removed the node.
+    let path = dir.join(Blocker::Removed.file_name());
+    if !path.exists() {
+        let reason = b"this data is outdated: start the node on the directory of the newer cluster\n";
+        durable::replace(&path, 0o644, reason).context("writing", &path)?;
+    }
+    Ok(())
 }
 
 fn holds_a_node(dir: &Path) -> bool {

@@ -8,6 +8,7 @@ use clap::builder::PossibleValue;
 use clap::{Args, ValueEnum};
 
 use crate::cli::Exit;
+use crate::cli::errors::UsageError;
 use crate::storage::blockers::{self, Blocker, Unblocked};
 use crate::util::text::sanitize_str;
 
@@ -27,6 +28,10 @@ pub struct UnblockArguments {
     /// Data directory of the node
     #[arg(long, short = 'd', value_name = "DIR", env = "RAFT_TUI_NODE_DATA_DIR", hide_env_values = true)]
     data_dir: PathBuf,
+
+    /// Write the file `removed` instead, so that no node starts on this directory
+    #[arg(long)]
+    undo: bool,
 }
 
 impl ValueEnum for Blocker {
@@ -49,8 +54,18 @@ impl ValueEnum for Blocker {
 
 /// Deletes the file, and says what the node will do.
 pub(crate) fn run(arguments: &UnblockArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let UnblockArguments { blocker, data_dir } = arguments;
+    let UnblockArguments { blocker, data_dir, undo } = arguments;
     let path = data_dir.join(blocker.file_name());
+
+    if *undo {
+        if *blocker != Blocker::Removed {
+            let message = format!("only a node writes `{blocker}`: --undo works only with `removed`");
+            return Err(UsageError(message).into());
+        }
+        blockers::retire(data_dir)?;
+        writeln!(out, "No node starts on this directory while it has {}.", path.display())?;
+        return Ok(Exit::Success);
+    }
 
     // The file may be the only record of the violation.
     let evidence = if *blocker == Blocker::Halted { std::fs::read_to_string(&path).ok() } else { None };

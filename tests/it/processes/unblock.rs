@@ -92,3 +92,19 @@ fn node_that_its_cluster_removed_stays_removed() {
     assert_eq!(nodes.wait_for_exit(3), Some(EXIT_REMOVED));
     assert_eq!(unblock(&nodes, 3, "removed").code, 77);
 }
+
+#[test]
+fn undo_retires_a_directory_until_it_is_unblocked_again() {
+    let shell = with_a_node();
+    let before = shell.ok(FILES);
+    shell.expect("raft-tui unblock halted --undo -d data/n1", 64, &["only with `removed`"]);
+    shell.expect("raft-tui unblock removed --undo -d data/n9", 73, &["holds no node's data"]);
+    assert_eq!(shell.ok(FILES), before);
+
+    for _ in 0..2 {
+        shell.expect("raft-tui unblock removed --undo -d data/n1", 0, &["No node starts"]);
+    }
+    assert!(shell.read("data/n1/removed").contains("outdated"));
+    shell.ok("raft-tui unblock removed -d data/n1");
+    assert_eq!(shell.ok(FILES), before);
+}

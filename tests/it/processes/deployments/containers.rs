@@ -266,6 +266,21 @@ fn kubernetes_blocks_end_with_a_step_if_a_node_is_dead() {
 }
 
 #[test]
+#[ignore = "needs root and iproute2"]
+fn pods_that_have_lost_their_config_map_do_not_serve_the_old_data() {
+    let Some(Platform { managed, blocks, .. }) = &mut kubernetes() else { return };
+    managed.write_around_a_backup();
+    managed.paste(&blocks.restore);
+    managed.run_only(&[]);
+
+    managed.cluster.shell.ok("rm -f kube/env; rm kube/raft-data");
+    managed.run_only(&[1, 2, 3]);
+    for host in 1..=3 {
+        assert_eq!(managed.exit_code(host), Some(76));
+    }
+}
+
+#[test]
 fn maintenance_pod_uses_the_volume_as_a_node_does() {
     let pod = &YamlLoader::load_from_str(POD).unwrap()[0];
     let node = &YamlLoader::load_from_str(KUBERNETES).unwrap()[2]["spec"]["template"];
