@@ -188,7 +188,13 @@ fn old_members_give_way_until_the_operator_takes_the_printed_step() {
 
     // Now both serve, and nothing says which one is meant.
     hosts.expect(&[2, 3, 1], "read k", 76, &[]);
-    hosts.expect(&[2, 3, 1], "why", 0, &["decide which cluster has the right data"]);
+    let both_ways = ["Decide which cluster to keep", "stop the newer nodes at", "stop the old nodes n2 n3"];
+    hosts.expect(&[2, 3, 1], "why", 0, &both_ways);
+
+    // One old node is no cluster, but to start the other would make it one again.
+    hosts.running.remove(&2);
+    let why = hosts.expect(&[3, 1], "why", 0, &["writes stalled", "stop the old nodes n3, start no other old node"]);
+    assert!(!why.text.contains("next: start n2"), "{why:?}");
 }
 
 #[test]
@@ -259,7 +265,11 @@ fn other_uses_of_a_replaced_directory_say_that_it_was_replaced() {
     hosts.running.remove(&2);
 
     let peers = [1, 2, 3].map(|host| format!("{host}={}", hosts.peer_address(host))).join(",");
-    let check = format!("node --check --id 2 -d d2 --peers {peers} --listen {}", hosts.peer_address(2));
+    let check = format!(
+        "node --check --id 2 -d d2 --peers {peers} --listen {} --control {}",
+        hosts.peer_address(2),
+        hosts.control_address(2)
+    );
     for command in [&check, "recover -d d2 --as-only-member --yes"] {
         let output = hosts.shell.run(&format!("raft-tui {command}"));
         assert!(output.code == 0 && output.text.contains("was restored or recovered as the one at"), "{output:?}");
