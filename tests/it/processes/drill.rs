@@ -140,7 +140,7 @@ fn isolating_remote_leader_requires_yes_flag() {
 #[ignore = "real time"]
 fn drills_are_exclusive_and_killed_drill_leaves_no_fault() {
     let cluster = RemoteCluster::start();
-    let keys = || String::from_utf8_lossy(&cluster.ask("read", "LIST drill-").stdout).into_owned();
+    let keys = || String::from_utf8_lossy(&cluster.ask("read", "LIST").stdout).into_owned();
     let mut first = cluster.drill("long drill", "follower", ["1m", "2m"]);
     let mut running = first.stdout(Stdio::null()).stderr(Stdio::null()).spawn().expect("the process should start");
     until("the drill's first write", || keys().contains("drill-long_drill-").then_some(()));
