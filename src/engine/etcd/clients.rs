@@ -125,7 +125,7 @@ impl Api {
             None => KvReply::Value(kvs.pop().map(|pair| pair.value)),
             Some(page) => KvReply::EntriesAt {
                 // The header has the current revision, even if an earlier one was read.
-                revision: page.revision.unwrap_or(header.unwrap_or_default().revision),
+                revision: page.revision.unwrap_or_else(|| header.unwrap_or_default().revision),
                 leased: kvs.iter().filter(|pair| pair.lease != 0).count(),
                 entries: kvs.into_iter().map(|it| (it.key.slice(prefix.min(it.key.len())..), it.value)).collect(),
                 more,

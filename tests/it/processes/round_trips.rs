@@ -135,7 +135,7 @@ impl Cluster {
 
     fn json_lines(&self, command: &[&str], operands: &[String], input: &str) -> Vec<Value> {
         let output = self.run(command, operands, input);
-        eprint!("{}", String::from_utf8_lossy(&output.stderr));
+        print!("{}", String::from_utf8_lossy(&output.stderr));
         String::from_utf8(output.stdout).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
 
