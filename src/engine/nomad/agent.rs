@@ -263,7 +263,7 @@ impl Agent {
             let mut listed: Vec<_> = members.iter().map(|member| member.peer_address.as_str()).collect();
             listed.sort_unstable();
             warning = format!(
-                "Raft expects the servers at {}. If they have moved, give them those addresses again, or else list the new ones in peers.json; {warning}",
+                "Raft expects the servers at {}. If they have moved, list their present addresses in peers.json; {warning}",
                 list_with_and(&listed)
             );
         }

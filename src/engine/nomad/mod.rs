@@ -152,10 +152,11 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
             None,
         ),
         Procedure::new(Repair::Renew, "renew the certificate of {node} that expires, and reload the agent", None),
+        // The listed address may never have worked, so no server is sent back to it.
         Procedure::fix(
             Cause::PeerAddress,
             &format!(
-                "give {{node}} and any other moved server its former address. If that is impossible and no server leads, stop all of them, list the ids and new addresses of all in {peers_file} on each, and start them"
+                "if a server leads, give it a minute to correct the address of {{node}}. Otherwise stop all servers, list the ids and present addresses of all in {peers_file} on each, and start them"
             ),
         ),
         Procedure::fix(Cause::NotMember, JOIN),

@@ -209,9 +209,12 @@ fn procedures(client: &Client, options: &EngineOptions) -> Vec<Procedure> {
             Cause::RequestsFail,
             "check the disk and the audit devices of {node}, because Vault serves no request that it cannot store or audit. If its disk hangs, stop or kill {node}, so that a standby takes over. If both work, {logs}",
         ),
+        // The listed address may never have worked. At a loopback address, each leader dials itself.
         Procedure::fix(
             Cause::PeerAddress,
-            "restart {node} with its former cluster_addr, and unseal it. If that address is gone, remove {node} and join it again with an empty data directory",
+            &format!(
+                "before any member restarts, and while all others are up, remove {{node}} with `{remove}`. Then stop it, move its data directory aside, start it, and ask again. If it is the only member, instead stop it, list its cluster_addr in raft/peers.json (docs/guide/vault-nomad-consul.md has the format), and start and unseal it"
+            ),
         ),
     ]
 }
