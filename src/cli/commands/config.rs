@@ -54,7 +54,7 @@ fn check_contexts(path: &Path) -> anyhow::Result<()> {
             cluster.endpoints = crate::cli::connect::route::endpoints(&cluster);
             cluster.kube = None;
             cluster.kube_context = None;
-            ClusterTarget { cluster, context: Some(name.clone()) }.spec(TokenChoice::Best)
+            ClusterTarget { cluster, context: Some(name.clone()), has_saved_pods: false }.spec(TokenChoice::Best)
         };
         if let Err(error) = check() {
             let header = format!("[contexts.{name}]");

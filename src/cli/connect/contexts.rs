@@ -80,7 +80,7 @@ pub struct ClusterContext {
     /// The pods to reach through `kubectl`, as `NAMESPACE/SELECTOR`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube: Option<String>,
-    /// The context of `kubectl` that has those pods. Without it, the current one is used.
+    /// The context of `kubectl` that has those pods. Without it, a saved route is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_context: Option<String>,
     /// The API server that `kube_context` had when it was saved, and must still have.

@@ -149,6 +149,8 @@ pub struct ClusterTarget {
     pub cluster: ClusterContext,
     /// The name of the context that was used, if any.
     pub context: Option<String>,
+    /// Whether that context has a Kubernetes route, whose cluster is then the one that is meant.
+    pub has_saved_pods: bool,
 }
 
 struct SortedEndpoints {
@@ -199,19 +201,22 @@ impl ConnectArgs {
                 "--kube needs an endpoint without a host: ENGINE://, ENGINE://:PORT, or :PORT for raft-tui nodes";
             return Err(TargetError::Setting(message.into()).into());
         }
-        let mut target = ClusterTarget { cluster: ClusterContext::default(), context: None };
+        let mut target = ClusterTarget { cluster: ClusterContext::default(), context: None, has_saved_pods: false };
         if endpoints.is_empty() || name.is_some() {
             let path = ContextsFile::path()?;
             let settings = ContextsFile::load(&path)?;
             let name = name.or(settings.current.as_ref()).ok_or(TargetError::NoEndpoints)?;
-            target = ClusterTarget { cluster: settings.get(name, &path)?.resolved(&path), context: Some(name.clone()) };
+            target.cluster = settings.get(name, &path)?.resolved(&path);
+            target.context = Some(name.clone());
         }
+        let saves_pods = target.cluster.kube.is_some();
         target.cluster.endpoints = split_endpoints(target.cluster.endpoints.iter().map(String::as_str));
         if uses_variables && !environment.endpoints.is_empty() {
             route::RouteArgs::from_variables().apply(&mut target.cluster);
         }
         self.engine.route.apply(&mut target.cluster);
         let uses_pods = target.cluster.kube.is_some();
+        target.has_saved_pods = uses_pods && saves_pods;
         let ClusterContext { endpoints: to, token_file, access, name, .. } = &mut target.cluster;
         if !endpoints.is_empty() {
             *to = endpoints;

@@ -1,6 +1,6 @@
 //! The flags `--proxy`, `--kube` and `--kube-context`, which choose the route to a cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -174,7 +174,6 @@ pub(in crate::cli) fn kube_cluster(
     target: &ClusterTarget,
     timeout: Option<Duration>,
 ) -> anyhow::Result<Option<KubeCluster>> {
-    static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
     let cluster = &target.cluster;
     if cluster.kube.is_none() {
         return Ok(None);
@@ -196,10 +195,13 @@ pub(in crate::cli) fn kube_cluster(
         ))
         .into());
     }
-    if cluster.kube_context.is_none() && lock(&WARNED).insert(name.clone()) {
-        stdio::warn(&format!(
+
+    // kubectl's current context may be any cluster by now. Only a route that was never saved may follow it.
+    if cluster.kube_context.is_none() && target.has_saved_pods {
+        return Err(UnreachableError(format!(
             "context {name} uses {found}, because that is kubectl's current one; to keep it there, run `{save}`"
-        ));
+        ))
+        .into());
     }
     Ok(Some(found))
 }

@@ -46,8 +46,12 @@ pub(super) struct Watch(Child);
 
 impl Watch {
     pub(super) fn start(dir: &Path) -> Self {
+        Self::start_as(dir, "watch")
+    }
+
+    fn start_as(dir: &Path, line: &str) -> Self {
         let log = fs::File::create(dir.join("watch")).expect("the file should be created");
-        Self(console(dir, "watch").stdout(log).stderr(Stdio::null()).spawn().expect("the program should start"))
+        Self(console(dir, line).stdout(log).stderr(Stdio::null()).spawn().expect("the program should start"))
     }
 }
 
@@ -116,19 +120,62 @@ fn wrong_login_is_blamed_on_the_proxy_and_a_closed_port_on_the_member() {
 }
 
 #[test]
-#[ignore = "real time"]
-fn proxy_variable_is_used_only_without_a_direct_connection() {
-    let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port should be free");
-    let open = server.local_addr().expect("the port should be bound").port();
-    let (runtime, address) = start_proxy(Some(open));
-    for (value, port, is_routed) in
-        [(&*address, open, false), ("ftp://", open, false), (&address, free_ports(1)[0], true)]
-    {
-        let environment = |name: &str| (name == "HTTP_PROXY").then(|| value.to_owned());
+fn proxy_gets_its_login_whether_it_asks_with_407_or_401() {
+    let server = TcpListener::bind("127.0.0.1:0").expect("a port should be free");
+    let target = server.local_addr().expect("the port should be bound").to_string();
+    let runtime = Runtime::new().expect("the runtime should start");
+    for status in [407, 401] {
+        let address = proxy::start_asking_with(status, &runtime, |_, port| port);
+        let failure = |user: &str| {
+            let proxy = format!("http://{}", address.replace("ann", user)).parse().expect("the URL should be valid");
+            runtime.block_on(Dialer::Proxy(std::sync::Arc::new(proxy)).connect(&target)).err()
+        };
+        assert_eq!(failure("ann"), None, "{status}");
+        assert!(failure("bob").is_some_and(|error| error.message.contains("valid user and password")), "{status}");
+    }
+}
+
+#[test]
+fn proxy_variable_is_obeyed_although_another_server_answers_directly() {
+    let listen = || TcpListener::bind("127.0.0.1:0").expect("a port should be free");
+    let port = |server: &TcpListener| server.local_addr().expect("the port should be bound").port();
+    let (near, far) = (listen(), listen());
+    let (runtime, address) = start_proxy(Some(port(&far)));
+    for (server, name) in [(&near, "near"), (&far, "far")] {
+        let server = server.try_clone().expect("the socket should be shared");
+        server.set_nonblocking(true).expect("the mode should be set");
+        runtime.spawn(async move {
+            let server = tokio::net::TcpListener::from_std(server).expect("the socket should be registered");
+            loop {
+                drop(accept(&server).await.write_all(name.as_bytes()).await);
+            }
+        });
+    }
+
+    // The variable does not apply to 127.0.0.1, unless that is written in another way.
+    let closed = format!("127.0.0.1:{}", free_ports(1)[0]);
+    for (value, exceptions, host, is_routed, expected) in [
+        (&*address, "", "127.1", true, "far"),
+        (&address, "127.1", "127.1", false, "near"),
+        (&address, "", "127.0.0.1", false, "near"),
+        (&closed, "", "127.1", true, "HTTP_PROXY applies to every host that NO_PROXY does not list"),
+        ("ftp://", "", "127.1", true, "invalid proxy in HTTP_PROXY"),
+        ("ftp://", "*", "127.1", false, "near"),
+    ] {
+        let environment = |name: &str| match name {
+            "HTTP_PROXY" => Some(value.to_owned()),
+            "NO_PROXY" => Some(exceptions.to_owned()),
+            _ => None,
+        };
         let dialer = ClientProxy::HTTP.read(false, &environment).expect("a shared variable should never fail");
-        // The variable does not apply to 127.0.0.1, unless that is written in another way.
-        assert!(runtime.block_on(dialer.connect(&format!("127.1:{port}"))).is_ok());
-        assert_eq!(dialer.is_routed(), is_routed);
+        let target = format!("{host}:{}", port(&near));
+        let mut answer = String::new();
+        match runtime.block_on(dialer.connect(&target)) {
+            Ok(mut wire) => drop(runtime.block_on(wire.read_to_string(&mut answer))),
+            Err(error) => answer = error.message,
+        }
+        assert!(answer.contains(expected), "{value}, {exceptions}, {host}: {answer}");
+        assert_eq!(dialer.is_routed(&target), is_routed, "{value}, {exceptions}, {host}");
     }
 }
 
@@ -206,16 +253,27 @@ fn saved_route_stays_with_its_kubernetes_cluster() {
 
 #[test]
 #[ignore = "real time"]
-fn route_saved_without_a_kubernetes_context_says_which_cluster_it_reached() {
+fn route_saved_without_a_kubernetes_context_is_refused_until_one_is_named() {
     let root = tempfile::tempdir().expect("the temp dir should be created");
     let dir = root.path();
     install_two_clusters(dir);
     let written_by_0_3 = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/fixtures/89f5bcb1/contexts-with-routes.toml");
     fs::copy(written_by_0_3, dir.join("contexts.toml")).expect("the file should be copied");
     expect(dir, "check --expect 3 --context staging", 3, "uses the Kubernetes context staging (https://staging.test)");
-    assert!(take_calls(dir).starts_with("get --context=staging "));
+    expect(dir, "status --context staging --kube lab/app=other", 5, "context set staging --kube-context staging`");
+    assert_eq!(take_calls(dir), "");
+
     finish(console(dir, "check --expect 3 --context staging").env("RAFT_TUI_KUBE_CONTEXT", "prod"));
     assert!(take_calls(dir).starts_with("get --context=prod "));
+
+    // Pods that no context has saved are in the current cluster.
+    for flags in ["--endpoints etcd://", "--context bastion --endpoints vault+tls://"] {
+        expect(dir, &format!("check --expect 3 {flags} --kube lab/app=db"), 3, "no pods match");
+        assert!(take_calls(dir).starts_with("get --context=staging "));
+    }
+
+    expect(dir, "context set staging --kube-context staging", 0, "saved");
+    expect(dir, "check --expect 3 --context staging", 3, "no pods match");
 }
 
 #[test]
@@ -234,10 +292,8 @@ fn open_route_does_not_follow_a_changed_kubeconfig() {
         echo "Forwarding from 127.0.0.1$port -> 1"
         exec sleep 3"#,
     );
-    let contexts =
-        format!("current = 'db'\n[contexts.db]\nendpoints = [':{}']\nkube = 'lab/app=db'", cluster.control(1));
-    fs::write(dir.join("contexts.toml"), contexts).expect("the file should be written");
-    let _watch = Watch::start(dir);
+    let line = format!("watch --endpoints :{} --kube lab/app=db", cluster.control(1));
+    let _watch = Watch::start_as(dir, &line);
     wait_for_status(dir, "3 of 3");
     cluster.terminate(3);
     write_kubeconfig(dir, "prod", "https://staging.test");
