@@ -63,6 +63,18 @@ impl Forward {
         self.state.has_changed().is_err()
     }
 
+    pub(super) fn is_working(&self) -> bool {
+        matches!(*self.state.borrow(), Some(Ok(_)))
+    }
+
+    /// Whether `kubectl` has failed to get through to the pod, although it was allowed to.
+    pub(super) fn is_cut_off(&self) -> bool {
+        match &*self.state.borrow() {
+            Some(Err(error)) => error.failure == ConnectFailure::Route && !kubectl::is_denial(error),
+            Some(Ok(_)) | None => false,
+        }
+    }
+
     /// Returns the local port, and waits for it if `kubectl` is starting.
     pub(super) async fn local_port(&self) -> Result<u16, DialError> {
         *lock(&self.used_at) = Instant::now();

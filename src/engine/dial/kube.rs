@@ -143,7 +143,21 @@ impl Kube {
     }
 
     fn trouble_of(&self, pod: &Pod) -> Option<PodTrouble> {
-        Some(pod.status.as_ref()?.trouble(&pod.name, &self.flags()))
+        let status = match &pod.status {
+            None | Some(PodStatus::Restarted(_)) if self.is_out_of_reach(pod) => &pod.if_out_of_reach,
+            listed => listed,
+        };
+        Some(status.as_ref()?.trouble(&pod.name, &self.flags()))
+    }
+
+    /// Whether `pod` is not ready, and the route fails only for it: a forward to another pod works.
+    fn is_out_of_reach(&self, pod: &Pod) -> bool {
+        let forwards = lock(&self.forwards);
+        let mut own = forwards.iter().filter(|((name, _), _)| *name == pod.name);
+        let mut others = forwards.iter().filter(|((name, _), _)| *name != pod.name);
+        pod.if_out_of_reach.is_some()
+            && own.any(|(_, forward)| forward.is_cut_off())
+            && others.any(|(_, forward)| forward.is_working())
     }
 
     async fn refresh(this: Weak<Self>) {
@@ -177,6 +191,7 @@ impl Kube {
         for old in known.iter_mut() {
             old.ips.retain(|ip| pods.iter().all(|new| !new.ips.contains(ip)));
             old.status = None;
+            old.if_out_of_reach = None;
         }
         pods.extend(known.drain(..).take(MEMBERS_MAX));
         *known = pods;
@@ -263,6 +278,9 @@ impl Kube {
         let Err(error) = self.forward(address)?.local_port().await else { return Ok(()) };
         if error.failure == ConnectFailure::Route && self.list_since(lost_at).await.is_ok() {
             self.check_node(address)?;
+            if self.pod(address).is_some_and(|pod| self.is_out_of_reach(&pod)) {
+                return Err(DialError::refused("its pod is not ready, and kubectl reaches only other pods"));
+            }
         }
         Err(error)
     }

@@ -103,6 +103,12 @@ pub(super) fn failed(subcommand: &str, stderr: &str) -> DialError {
     DialError::route(format!("kubectl {subcommand} failed: {}", cause.join(" / ")))
 }
 
+/// Whether a failure quotes the API server's refusal of the user, or a failed credential plugin.
+pub(super) fn is_denial(error: &DialError) -> bool {
+    let text = error.message.to_lowercase();
+    ["forbidden", "unauthorized", "getting credentials"].iter().any(|word| text.contains(word))
+}
+
 pub(super) fn timed_out(subcommand: &str, limit: Duration) -> DialError {
     let limit = exact_duration(limit.as_micros() as u64);
     DialError::route(format!("kubectl {subcommand} printed nothing for {limit}; {USE_SSH}"))

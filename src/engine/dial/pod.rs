@@ -10,6 +10,8 @@ pub(super) struct Pod {
     pub(super) ips: Vec<String>,
     /// `None` if the list shows nothing wrong.
     pub(super) status: Option<PodStatus>,
+    /// The status that the pod has if it turns out to be out of reach. `None` if it is ready.
+    pub(super) if_out_of_reach: Option<PodStatus>,
     namespace: String,
     hostname: String,
     /// The headless service that gives the pod a DNS name.
@@ -29,6 +31,7 @@ impl Pod {
         Some(Self {
             ips: text(&status["podIP"]).into_iter().chain(other_ips).collect(),
             status: PodStatus::parse(status, &spec["nodeName"]),
+            if_out_of_reach: PodStatus::if_out_of_reach(status, &spec["nodeName"]),
             namespace: namespace.to_owned(),
             hostname: text(&spec["hostname"]).unwrap_or_else(|| name.clone()),
             subdomain: text(&spec["subdomain"]),

@@ -15,6 +15,11 @@ pub(super) enum PodStatus {
     NodeLost {
         node: String,
     },
+    /// The pod is not ready, and no forward reaches it. A pod that fails its probes before its node
+    /// dies looks like this, because Kubernetes then has nothing to change in its status.
+    OutOfReach {
+        node: String,
+    },
     /// Kubernetes' word for why the whole pod does not run, such as `Unschedulable`.
     Stopped {
         reason: String,
@@ -105,14 +110,22 @@ fn describe_step(pod: &str, flags: &str) -> String {
     format!("find out why the pod {pod} is not running: run `kubectl describe pod {flags} {}`", shell_word(pod))
 }
 
+fn describe_node_step(node: &str, pod: &str, flags: &str) -> String {
+    let describe = format!("kubectl describe node {flags} {}", shell_word(node));
+    format!("bring back the Kubernetes node {node} of the pod {pod}: run `{describe}`")
+}
+
+fn condition<'a>(status: &'a Value, name: &str) -> &'a Value {
+    list(&status["conditions"]).find(|it| it["type"] == name).unwrap_or(&Value::Null)
+}
+
 /// When a node stops reporting, Kubernetes marks its pods as not ready, and later evicts them. It leaves
 /// the rest of their status as the node last wrote it, and so ready containers give that away.
 fn is_node_lost(status: &Value) -> bool {
-    let condition = |name: &str| list(&status["conditions"]).find(|it| it["type"] == name).unwrap_or(&Value::Null);
-    let ready = condition("Ready");
+    let ready = condition(status, "Ready");
     let is_marked = ready["status"] == "False" && ready["reason"] != "ReadinessGatesNotReady";
-    (is_marked && condition("ContainersReady")["status"] == "True")
-        || condition("DisruptionTarget")["reason"] == "DeletionByTaintManager"
+    (is_marked && condition(status, "ContainersReady")["status"] == "True")
+        || condition(status, "DisruptionTarget")["reason"] == "DeletionByTaintManager"
 }
 
 impl PodStatus {
@@ -141,14 +154,24 @@ impl PodStatus {
         exits.max_by(|one, other| one.time.cmp(&other.time)).map(Self::Restarted)
     }
 
+    /// Returns what a failing forward means for a pod with this `status`, unless the pod is ready.
+    pub(super) fn if_out_of_reach(status: &Value, node: &Value) -> Option<Self> {
+        let readiness = condition(status, "Ready")["status"].as_str()?;
+        let node = word(node)?;
+        (readiness != "True").then_some(Self::OutOfReach { node })
+    }
+
     /// `flags` select the pod's cluster and namespace for `kubectl`.
     pub(super) fn trouble(&self, pod: &str, flags: &str) -> PodTrouble {
         let pod = safe(pod);
         let (state, step) = match self {
             Self::NodeLost { node } => {
-                let describe = format!("kubectl describe node {flags} {}", shell_word(node));
-                let step = format!("bring back the Kubernetes node {node} of the pod {pod}: run `{describe}`");
+                let step = describe_node_step(node, &pod, flags);
                 (format!("is on the node {node}, which has stopped reporting"), Some(step))
+            }
+            Self::OutOfReach { node } => {
+                let step = describe_node_step(node, &pod, flags);
+                (format!("is not ready, and cannot be reached on the node {node}"), Some(step))
             }
             Self::Stopped { reason } => (format!("is not running ({reason})"), Some(describe_step(&pod, flags))),
             Self::Failing(containers) => {

@@ -168,3 +168,37 @@ fn failing_or_missing_pod_is_no_failure_of_the_route_on_any_engine() {
         assert!(!check.contains("UNKNOWN") && !check.contains("the route to"), "{engine}: {check}");
     }
 }
+
+#[test]
+#[ignore = "real time"]
+fn unready_pod_whose_forward_fails_is_down_only_if_the_route_works() {
+    let dead_node = "error: error upgrading connection: error dialing backend: no route to host";
+    let denied = "error: error upgrading connection: pods is forbidden: User ann cannot create resource";
+    for (readiness, message, is_down) in
+        [("False", dead_node, true), ("True", dead_node, false), ("False", denied, false)]
+    {
+        let dir = tempfile::tempdir().expect("the temp dir should be created");
+        let cluster = MockCluster::start("consul", Setup { is_hidden: true, ..Setup::default() });
+        let mut pods = MEMBERS.map(pod);
+        for pod in &mut pods {
+            pod["spec"]["nodeName"] = "w1".into();
+            pod["status"]["conditions"] =
+                json!([{"type": "Ready", "status": readiness}, {"type": "ContainersReady", "status": readiness}]);
+        }
+        let path = install_pods(&cluster, dir.path(), &pods, |_| 1);
+        let script = fs::read_to_string(dir.path().join("kubectl")).expect("the script should exist");
+        let fail = |pods: &str| {
+            let failure = format!(r#"case "$*" in *pod/db-{pods}*) echo '{message}' >&2; exit 1;; esac"#);
+            proxy::install_kubectl(dir.path(), &format!("{failure}\n{script}"));
+        };
+
+        fail(&cluster.follower().to_string());
+        let status = through_pods(&cluster, "consul", &path, "status -o json");
+        assert_eq!(status.contains("its pod is not ready"), is_down, "{readiness}, {message}: {status}");
+        assert_eq!(status.contains("kubectl port-forward failed"), !is_down, "{readiness}, {message}: {status}");
+
+        fail("");
+        let check = through_pods(&cluster, "consul", &path, "check --expect 3");
+        assert!(check.starts_with("UNKNOWN") && !check.contains("not ready,"), "{readiness}, {message}: {check}");
+    }
+}
