@@ -8,7 +8,7 @@ use super::entry::{Entry, Level, first_word};
 use super::faults::{Meaning, search_in_any_case};
 use super::fields::{self, Role};
 use super::line::{after, duration};
-use super::template::is_hex_id;
+use super::template::{after_last, is_hex_id};
 
 /// Some products log failures as information, and journald drops the level of old etcd releases.
 const FAILURE_WORDS: [&str; 7] = ["fail", "reject", "error", "cannot", "can't", "unable", "could not"];
@@ -236,6 +236,9 @@ impl<'a> Details<'a> {
                     details.member = Some(field.value);
                 }
                 Role::Detail if field.key == "took" => details.took = duration(field.value),
+                // etcd has one message for all slow calls, and only the call tells whether it matters.
+                // Its path is left out, because templates ignore paths.
+                Role::Detail if field.key == "response type" => details.error = after_last(field.value, b'/'),
                 Role::Peer => details.peer = Some(field.value),
                 // A server's own `host` field is the address of another.
                 Role::Origin if entry.structure.is_some() && !field.value.contains(':') => {

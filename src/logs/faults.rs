@@ -336,6 +336,13 @@ const ROUTINE: &[&str] = &[
     "cluster listener is already started",
     "closed*tcp streaming connection",
     "grpc server due to error*use of closed network connection",
+    // A client has left before the end of the TLS handshake, as health checks do, and our look at a
+    // certificate. One that objects to the certificate sends an alert instead.
+    "rejected connection*: eof",
+    "rejected connection from *(error \"eof\"",
+    "tls handshake error from *: eof",
+    // etcd hashes a password slowly on purpose, also for each of our own logins.
+    "request stats*/etcdserverpb.auth/authenticate",
     "alarm*disarmed",
     "logs*database not open",
     "rejected msg*vote",

@@ -49,6 +49,7 @@ impl Role {
             | "server" | "remote-addr" => Self::Peer,
             "term"
             | "took"
+            | "response type"
             | "exceeded-duration"
             | "signal"
             | "last-leader-addr"

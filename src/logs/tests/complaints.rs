@@ -217,3 +217,43 @@ fn one_error_about_many_clients_repeats() {
         assert_eq!((first.state, first.evidence[0].count), (State::Ongoing, clients.cast_unsigned()), "{report}");
     }
 }
+
+#[test]
+fn client_that_leaves_a_handshake_is_no_finding_and_hides_no_rejected_certificate() {
+    for layout in [
+        r#"{"level":"warn","ts":"2026-01-01T10:0#:00.5Z","msg":"rejected connection on peer endpoint","remote-addr":"10.0.0.9:400#","error":"REASON"}"#,
+        r#"2026-01-01 10:0#:00.5 I | embed: rejected connection from "10.0.0.9:400#" (error "REASON", ServerName "")"#,
+        "2026-01-01T10:0#:00.5Z [ERROR] http: http: TLS handshake error from 10.0.0.9:400#: REASON",
+    ] {
+        let kinds = |reasons: &[&str]| {
+            let mut lines = Vec::new();
+            for minute in 0..10 {
+                let reason = reasons[minute % reasons.len()];
+                lines.push(layout.replace('#', &minute.to_string()).replace("REASON", reason) + "\n");
+            }
+            let report = analyze(&[lines.concat()]);
+            assert!(report.remarks.is_empty(), "{report}");
+            report.findings.iter().map(|finding| finding.kind).collect::<Vec<_>>()
+        };
+        let rejected = "remote error: tls: bad certificate";
+        assert!(kinds(&["EOF"]).is_empty(), "{layout}");
+        assert_eq!(kinds(&[rejected]).len(), 1, "{layout}");
+        assert_eq!(kinds(&["EOF", rejected]), kinds(&[rejected]), "{layout}");
+    }
+}
+
+#[test]
+fn slow_login_gets_no_remark_and_hides_no_other_slow_call() {
+    let count = |calls: &[&str]| {
+        let mut lines = Vec::new();
+        for minute in 10..50 {
+            let call = format!("/etcdserverpb.{}", calls[minute % calls.len()]);
+            let time = format!("2026-01-01T10:{minute}:00.5Z");
+            let line = serde_json::json!({"level": "warn", "ts": time, "msg": "request stats", "response type": call});
+            lines.push(line.to_string() + "\n");
+        }
+        analyze(&[lines.concat()]).remarks.len()
+    };
+    assert_eq!(count(&["Auth/Authenticate"]), 0);
+    assert_eq!(count(&["Auth/Authenticate", "KV/Range"]), 1);
+}
