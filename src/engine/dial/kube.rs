@@ -83,8 +83,6 @@ pub struct Kube {
     refresher: Once,
     /// The forward for each pod name and port.
     forwards: Mutex<BTreeMap<(String, u16), Arc<Forward>>>,
-    /// The name that each host's certificate lists, if that is not the host itself.
-    listed_names: Mutex<BTreeMap<String, String>>,
 }
 
 impl Kube {
@@ -108,7 +106,6 @@ impl Kube {
             is_list_stale: AtomicBool::new(false),
             refresher: Once::new(),
             forwards: Mutex::default(),
-            listed_names: Mutex::default(),
         });
         *last = Arc::downgrade(&kube);
         Ok(kube)
@@ -228,17 +225,9 @@ impl Kube {
         listed.or_else(|| Some(pod.address(port(given.first()?)?)))
     }
 
-    pub(super) fn server_name(&self, address: &str) -> Option<String> {
-        lock(&self.listed_names).get(bare_host(address)).cloned()
-    }
-
     /// Returns all names for which the certificate of the pod at `address` may be issued.
-    pub fn server_names(&self, address: &str) -> Vec<String> {
+    pub(super) fn server_names(&self, address: &str) -> Vec<String> {
         self.pod(address).map_or_default(|pod| pod.server_names())
-    }
-
-    pub fn set_server_name(&self, address: &str, name: String) {
-        lock(&self.listed_names).insert(bare_host(address).to_owned(), name);
     }
 
     /// Returns the forward to `address`, and starts it if necessary.

@@ -181,12 +181,10 @@ impl Dialer {
             || (port(one) == port(other) && self.kube().is_some_and(|kube| kube.is_same_pod(one, other)))
     }
 
-    /// Returns the name to verify in the certificate of the server at `address`.
+    /// Returns the further names for which the certificate at `address` may be issued, if that is a pod.
     #[must_use]
-    pub fn server_name(&self, address: &str) -> String {
-        self.kube()
-            .and_then(|kube| kube.server_name(address))
-            .unwrap_or_else(|| address::host(authority(address)).to_owned())
+    pub fn pod_names(&self, address: &str) -> Vec<String> {
+        self.kube().map_or_default(|kube| kube.server_names(address))
     }
 }
 

@@ -20,8 +20,8 @@ use crate::util::url::Url;
 const TIMEOUT: Duration = Duration::from_secs(2);
 const MEMBER_LIST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The interval between probes of the peer port. It is long because etcd logs a warning for each
-/// TLS handshake whose client certificate comes from another CA.
+/// The interval between probes of the peer port. It is long because older releases of etcd log
+/// each TLS handshake that is left unfinished.
 const INTERVAL: Duration = Duration::from_mins(10);
 const UNHEALTHY_INTERVAL: Duration = Duration::from_secs(10);
 

@@ -7,9 +7,10 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 
 use crate::engine::EngineOptions;
 use crate::engine::polled::reading::SourceError;
-use crate::engine::polled::tls::ClientTls;
+use crate::engine::polled::tls::{ClientTls, OtherNames};
 use crate::engine::polled::{json, limits};
 use crate::engine::secret;
+use crate::transport::address::host;
 use crate::transport::net::Wire;
 use crate::util::random;
 
@@ -85,7 +86,8 @@ impl Connection {
 
     async fn secure(self, tls: Option<&ClientTls>, options: &EngineOptions, address: &str) -> io::Result<Self> {
         let tls = tls.ok_or_else(|| io::Error::other("the client port requires TLS: pass --tls-ca"))?;
-        let secured = tls.connect(self.wire.into_inner(), &options.dialer.server_name(address), b"nats").await;
+        let other_names = OtherNames { exact: options.dialer.pod_names(address), role_domain: None };
+        let secured = tls.connect(self.wire.into_inner(), host(address), other_names, b"nats").await;
         let secured = secured.map_err(|SourceError { message, .. }| io::Error::other(message))?;
         Ok(Self { wire: BufReader::new(secured.wire), rejection: secured.if_closed, ..self })
     }

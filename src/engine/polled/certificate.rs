@@ -90,20 +90,6 @@ impl CertificateStatus {
 #[derive(Debug, Default)]
 pub(super) struct Inspector {
     pub(super) seen: OnceLock<ServerCertificate>,
-    der: OnceLock<CertificateDer<'static>>,
-}
-
-impl Inspector {
-    /// Returns the host names in the recorded certificate.
-    pub(super) fn names(&self) -> Vec<String> {
-        let certificate = self.der.get().and_then(|der| webpki::EndEntityCert::try_from(der).ok());
-        certificate.iter().flat_map(|it| it.valid_dns_names()).map(str::to_owned).collect()
-    }
-
-    /// Whether the recorded certificate lists `host`.
-    pub(super) fn lists(&self, host: &str) -> bool {
-        self.der.get().zip(ServerName::try_from(host).ok()).is_some_and(|(der, name)| lists_name(der, &name))
-    }
 }
 
 impl ServerCertVerifier for Inspector {
@@ -115,7 +101,6 @@ impl ServerCertVerifier for Inspector {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        self.der.get_or_init(|| certificate.clone().into_owned());
         // Nothing is known about the names of a certificate that cannot be parsed.
         let lists_host = ParsedCertificate::try_from(certificate).is_err() || lists_name(certificate, name);
         if let Some(certificate) = ServerCertificate::parse(certificate, Vec::new(), lists_host) {

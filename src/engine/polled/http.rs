@@ -3,7 +3,7 @@
 //! engine's [`PlainCheck`].
 
 use std::error::Error;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
@@ -21,7 +21,7 @@ use super::gzip;
 use super::limits::{self, ReplyLimit};
 use super::plain_check::PlainCheck;
 use super::reading::{SourceError, SourceReading};
-use super::tls::{self, ClientTls};
+use super::tls::{self, ClientTls, OtherNames};
 use crate::engine::EngineOptions;
 use crate::engine::dial::{Dialer, authority};
 use crate::engine::options::Conventions;
@@ -67,8 +67,6 @@ pub(in crate::engine) struct Channel {
     extra_time: Duration,
     /// Whether a member advertised the address, which its certificate then need not list.
     is_discovered: bool,
-    /// The name that was verified in place of that address.
-    role_name: OnceLock<String>,
     tls: Option<ClientTls>,
     /// The hint that is added to the error if the server accepts the connection but does not
     /// respond.
@@ -205,7 +203,6 @@ impl Channel {
             conventions: options.conventions,
             extra_time: options.extra_time,
             is_discovered: options.given(address).is_none(),
-            role_name: OnceLock::new(),
             tls: options.tls.clone(),
             timeout_hint,
             open: None,
@@ -421,11 +418,11 @@ impl Channel {
         let call = Box::pin(async move {
             let deadline = Instant::now() + time_limit + self.extra_time;
             let wire = self.dial(deadline, time_limit).await?;
-            let handshake = timeout_at(deadline, tls::inspect(wire, address::host(&self.address), self.tls.as_ref()));
+            let handshake = timeout_at(deadline, tls::inspect(wire, address::host(&self.address)));
             let certificate = handshake
                 .await
                 .ok()
-                .and_then(|inspector| inspector?.seen.get().cloned())
+                .flatten()
                 .ok_or_else(|| SourceError::new(ConnectFailure::NoAnswer, "it sent no certificate"))?;
             Ok(Reply { certificate: Some(certificate.status()), ..Reply::default() })
         });
@@ -571,40 +568,13 @@ impl Channel {
             .map_err(|error| SourceError::new(error.failure, error.message))
     }
 
-    /// Returns the names that may stand for this address: those of its pod, and a `listed` one by which
-    /// the cluster's CA marks a server, such as `server.global.nomad`.
-    fn other_names(&self, listed: &[String]) -> Vec<String> {
-        let mut names = self.dialer.kube().map_or_default(|kube| kube.server_names(&self.address));
-        for name in listed {
-            if let ["server", _, domain] = name.split('.').collect::<Vec<_>>()[..]
-                && Some(domain) == self.conventions.role_domain
-            {
-                names.push(name.clone());
-            }
+    /// Returns the names that may stand for this address in a certificate.
+    fn other_names(&self) -> OtherNames {
+        let may_have_role_name = self.is_discovered || self.dialer.kube().is_some();
+        OtherNames {
+            exact: self.dialer.pod_names(&self.address),
+            role_domain: self.conventions.role_domain.filter(|_| may_have_role_name),
         }
-        names
-    }
-
-    /// Performs the TLS handshake, with another name of the server if its certificate lacks the address.
-    async fn secure(&self, tls: &ClientTls, wire: Wire, protocol: &[u8]) -> Result<tls::Secured, SourceError> {
-        let Self { address, dialer, .. } = self;
-        let tried = self.role_name.get().cloned().unwrap_or_else(|| dialer.server_name(address));
-        let result = tls.connect(wire, &tried, protocol).await;
-        if result.as_ref().is_err_and(|error| error.failure == ConnectFailure::Tls)
-            && tls.server_name.is_none()
-            && (dialer.kube().is_some() || (self.is_discovered && self.conventions.role_domain.is_some()))
-            && let Ok(wire) = dialer.connect(address).await
-            && let Some(inspector) = tls::inspect(wire, &tried, Some(tls)).await.filter(|it| !it.lists(&tried))
-            && let Some(name) = self.other_names(&inspector.names()).into_iter().find(|name| inspector.lists(name))
-            && let Ok(wire) = dialer.connect(address).await
-        {
-            match dialer.kube() {
-                Some(kube) => kube.set_server_name(address, name.clone()),
-                None => drop(self.role_name.set(name.clone())),
-            }
-            return tls.connect(wire, &name, protocol).await;
-        }
-        result
     }
 
     async fn connect(
@@ -618,7 +588,8 @@ impl Channel {
         let mut if_closed = None;
         if let Some(tls) = &self.tls {
             let protocol: &[u8] = if self.protocol == Protocol::Grpc { b"h2" } else { b"http/1.1" };
-            let handshake = timeout_at(deadline, self.secure(tls, wire, protocol));
+            let host = address::host(authority(&self.address));
+            let handshake = timeout_at(deadline, tls.connect(wire, host, self.other_names(), protocol));
             let secured = handshake.await.map_err(|_| silent.clone())??;
             wire = secured.wire;
             certificate = secured.certificate;

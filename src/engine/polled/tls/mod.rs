@@ -2,6 +2,8 @@
 
 pub(super) mod algorithms;
 mod chain;
+mod inspection;
+mod names;
 mod reasons;
 #[cfg(test)]
 mod tests;
@@ -18,9 +20,11 @@ use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, InconsistentKeys, SignatureScheme};
 use tokio_rustls::TlsConnector;
 
+pub(super) use self::inspection::inspect;
+pub(in crate::engine) use self::names::OtherNames;
+pub(super) use self::names::lists_name;
 pub(crate) use self::trust::Trust;
 use self::trust::Verifier;
-pub(super) use self::trust::lists_name;
 use super::certificate::{Inspector, ServerCertificate};
 use super::reading::SourceError;
 use crate::model::ConnectFailure;
@@ -104,20 +108,24 @@ impl ClientTls {
         self.was_accepted.load(Ordering::Relaxed)
     }
 
+    /// Performs the handshake with `host`, whose certificate may list one of `other_names` instead.
     pub(in crate::engine) async fn connect(
         &self,
         wire: Wire,
         host: &str,
+        other_names: OtherNames,
         protocol: &[u8],
     ) -> Result<Secured, SourceError> {
         let host = self.server_name.as_deref().unwrap_or(host).trim_start_matches('[').trim_end_matches(']');
         let name = ServerName::try_from(host.to_owned())
             .map_err(|error| SourceError::new(ConnectFailure::Tls, format!("{host}: {error}")))?;
         let offer = Arc::new(Offer { certificate: self.certificate.clone(), was_asked: AtomicBool::new(false) });
+        // A name that the user has given is the only valid one.
+        let other_names = if self.server_name.is_some() { OtherNames::default() } else { other_names };
         let verifier = self
             .trust
             .clone()
-            .map(|trust| Arc::new(Verifier { trust, cas: OnceLock::new(), expired: OnceLock::new() }));
+            .map(|trust| Arc::new(Verifier { trust, other_names, cas: OnceLock::new(), expired: OnceLock::new() }));
         let mut config = match verifier.clone() {
             Some(verifier) => client_config(verifier),
             None => client_config(Arc::new(Inspector::default())),
@@ -147,18 +155,6 @@ impl ClientTls {
         let certificate = chain.and_then(|chain| ServerCertificate::parse(chain.first()?, cas, true));
         Ok(Secured { wire: Box::new(stream), certificate, if_closed })
     }
-}
-
-/// Performs a TLS handshake only to read the server's certificate. The client certificate in `own`
-/// is offered, so that the server does not log a rejected connection.
-pub(super) async fn inspect(wire: Wire, host: &str, own: Option<&ClientTls>) -> Option<Arc<Inspector>> {
-    let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?;
-    let inspector = Arc::new(Inspector::default());
-    let offer = Offer { certificate: own.and_then(|tls| tls.certificate.clone()), was_asked: AtomicBool::new(false) };
-    let mut config = client_config(Arc::clone(&inspector) as _);
-    config.client_auth_cert_resolver = Arc::new(offer);
-    drop(TlsConnector::from(Arc::new(config)).connect(name, wire).await);
-    Some(inspector)
 }
 
 fn has_expired(own: &CertifiedKey) -> bool {

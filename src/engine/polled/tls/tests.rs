@@ -7,8 +7,9 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, SanType, date_time_ymd,
 };
 use rustls::pki_types::UnixTime;
+use rustls::server::WebPkiClientVerifier;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ServerConfig, SupportedProtocolVersion};
+use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 
 use super::*;
 use crate::engine::polled::certificate::CertificateStatus;
@@ -39,7 +40,7 @@ async fn handshake(
     let (near, far) = tokio::io::duplex(1 << 16);
     let client = ClientTls::new(trust, None).unwrap();
     let accept = tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(far);
-    let (connected, _) = tokio::join!(client.connect(Box::new(near), host, b"h2"), accept);
+    let (connected, _) = tokio::join!(client.connect(Box::new(near), host, OtherNames::default(), b"h2"), accept);
     connected.map_or_else(|error| error.message, |_| "connected".to_owned())
 }
 
@@ -70,6 +71,53 @@ async fn pinned_certificate_without_its_key_is_refused() {
     for version in rustls::ALL_VERSIONS {
         let server = CertifiedKey::new(identity("p521").cert, identity("ca-p521").key);
         assert!(handshake(Some(trust("p521")), server, "server", version).await.contains("does not match"));
+    }
+}
+
+/// Returns a server that demands a client certificate, or one that asks for none.
+fn acceptor(version: &'static SupportedProtocolVersion, demands_certificate: bool) -> tokio_rustls::TlsAcceptor {
+    let mut roots = RootCertStore::empty();
+    roots.add(trust("ca-p256").certificates[0].clone()).unwrap();
+    let verifier = if demands_certificate {
+        WebPkiClientVerifier::builder_with_provider(roots.into(), tls::provider()).build().unwrap()
+    } else {
+        WebPkiClientVerifier::no_client_auth()
+    };
+    let config = ServerConfig::builder_with_provider(tls::provider())
+        .with_protocol_versions(&[version])
+        .unwrap()
+        .with_client_cert_verifier(verifier)
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity("sha512"))));
+    Arc::new(config).into()
+}
+
+#[tokio::test]
+async fn inspection_gets_the_certificate_and_the_server_sees_only_the_connection_end() {
+    for version in rustls::ALL_VERSIONS {
+        for demands_certificate in [true, false] {
+            let (near, far) = tokio::io::duplex(1 << 16);
+            let accept = acceptor(version, demands_certificate).accept(far);
+            let (certificate, accepted) = tokio::join!(inspect(Box::new(near), "server"), accept);
+
+            assert!(certificate.unwrap().status().lists_host);
+            assert_eq!(accepted.unwrap_err().kind(), std::io::ErrorKind::UnexpectedEof, "{version:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn other_name_is_accepted_in_the_first_handshake_unless_the_user_has_given_a_name() {
+    for (other, given, is_accepted) in [("server", None, true), ("third", None, false), ("server", Some("mine"), false)]
+    {
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let mut client = ClientTls::new(Some(trust("ca-p256")), None).unwrap();
+        client.server_name = given.map(str::to_owned);
+        let other_names = OtherNames { exact: vec![other.to_owned()], role_domain: None };
+        let connect = client.connect(Box::new(near), "192.0.2.1", other_names, b"h2");
+        let (connected, accepted) = tokio::join!(connect, acceptor(&rustls::version::TLS13, false).accept(far));
+
+        assert_eq!(connected.is_ok(), is_accepted, "{other}, {given:?}");
+        assert_eq!(accepted.is_ok(), is_accepted, "{other}, {given:?}");
     }
 }
 

@@ -10,16 +10,15 @@ use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, SignatureScheme};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath, anchor_from_trusted_cert};
-use x509_parser::prelude::{GeneralName, X509Certificate};
+use x509_parser::prelude::X509Certificate;
 
 use super::algorithms::ALGORITHMS;
 use super::chain;
+use super::names::{OtherNames, lists_name};
 use super::reasons::{self, Rejection, parse};
 use crate::engine::polled::certificate::CaExpiry;
 use crate::transport::certificate::Expiry;
@@ -157,21 +156,6 @@ impl Trust {
     }
 }
 
-/// Whether a certificate is valid for a host name or an IP address.
-pub(in crate::engine::polled) fn lists_name(der: &CertificateDer<'_>, name: &ServerName<'_>) -> bool {
-    if ParsedCertificate::try_from(der).is_ok_and(|parsed| verify_server_name(&parsed, name).is_ok()) {
-        return true;
-    }
-    // webpki wants two labels after a star. Go does not, and Vault's Helm chart relies on that with
-    // `*.vault-internal`.
-    let (ServerName::DnsName(host), Some(certificate)) = (name, parse(der)) else { return false };
-    let Some((_, domain)) = host.as_ref().trim_end_matches('.').split_once('.') else { return false };
-    let Ok(Some(names)) = certificate.subject_alternative_name() else { return false };
-    names.value.general_names.iter().any(|listed| {
-        matches!(listed, GeneralName::DNSName(listed) if listed.strip_prefix("*.").is_some_and(|it| it.eq_ignore_ascii_case(domain)))
-    })
-}
-
 /// Skips the files that hold no certificate.
 fn read_directory(directory: &Path, depth: u8) -> io::Result<Vec<CertificateDer<'static>>> {
     let mut found = Vec::new();
@@ -194,6 +178,7 @@ fn reject(reason: String) -> Error {
 #[derive(Debug)]
 pub(super) struct Verifier {
     pub(super) trust: Arc<Trust>,
+    pub(super) other_names: OtherNames,
     /// When the CAs of the accepted chain expire.
     pub(super) cas: OnceLock<Vec<CaExpiry>>,
     /// The days left of the server's own certificate, if it has expired.
@@ -212,7 +197,8 @@ impl ServerCertVerifier for Verifier {
         if let Some(days) = Expiry::from_der(leaf).map(|ends| ends.days_left(now.as_secs())).filter(|days| *days < 0) {
             self.expired.get_or_init(|| days);
         }
-        let cas = self.trust.verify(leaf, intermediates, name, now).map_err(reject)?;
+        let name = self.other_names.choose(leaf, name);
+        let cas = self.trust.verify(leaf, intermediates, &name, now).map_err(reject)?;
         self.cas.get_or_init(|| cas);
         Ok(ServerCertVerified::assertion())
     }
