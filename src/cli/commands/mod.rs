@@ -326,7 +326,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
     }
     let to = target.cluster.endpoints.join(", ");
     let timeout_text = units::exact_duration(u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX));
-    let route = spec.route.timeout_suffix();
+    let route = spec.route.timeout_suffix(&spec.addresses);
     let mut last_error = None;
     let grace = if endpoints.timeout.is_none() { ATTACH_GRACE } else { Duration::ZERO };
     let began = tokio::time::Instant::now();

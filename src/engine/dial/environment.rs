@@ -1,23 +1,14 @@
 //! The proxy that `HTTP_PROXY` or `HTTPS_PROXY` names.
 //!
-//! These variables are often set for the internet, on machines that reach their cluster directly.
-//! The proxy is therefore used only if no direct connection works.
+//! It is obeyed as the engines' own clients obey it. Nothing that it applies to is tried directly,
+//! because the same address may belong to another server on this side of the proxy.
 
 use std::net::IpAddr;
-use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::time::Duration;
-
-use futures_util::future::{Either, select};
-use tokio::time::sleep;
 
 use super::attempts::Attempts;
 use super::{DialError, Proxy, bare_host, port};
 use crate::transport::address;
 use crate::transport::net::{Net as _, Tcp, Wire};
-
-/// How long a direct connection is tried alone.
-const HEAD_START: Duration = Duration::from_millis(300);
 
 pub struct EnvironmentProxy {
     variable: &'static str,
@@ -25,60 +16,33 @@ pub struct EnvironmentProxy {
     pub(super) proxy: Result<Proxy, String>,
     /// The value of `NO_PROXY`.
     exceptions: String,
-    direct_has_worked: AtomicBool,
-    proxy_has_worked: AtomicBool,
     pub(super) attempts: Attempts,
 }
 
 impl EnvironmentProxy {
     pub(super) fn new(variable: &'static str, proxy: Result<Proxy, String>, exceptions: String) -> Self {
-        Self {
-            variable,
-            proxy,
-            exceptions,
-            direct_has_worked: AtomicBool::new(false),
-            proxy_has_worked: AtomicBool::new(false),
-            attempts: Attempts::default(),
-        }
+        Self { variable, proxy, exceptions, attempts: Attempts::default() }
     }
 
-    pub(super) fn is_in_use(&self) -> bool {
-        self.proxy_has_worked.load(Relaxed)
+    pub(super) fn applies_to(&self, address: &str) -> bool {
+        !is_exempt(&self.exceptions, address)
     }
 
-    fn is_unneeded(&self) -> bool {
-        self.direct_has_worked.load(Relaxed) && !self.is_in_use()
-    }
-
-    pub(super) fn timeout_suffix(&self) -> String {
-        if self.is_unneeded() { String::new() } else { format!(" ({} names a proxy)", self.variable) }
+    /// Returns a suffix for a failure. The variable is often meant only for the internet.
+    pub(super) fn hint(&self) -> String {
+        format!(" ({} applies to every host that NO_PROXY does not list)", self.variable)
     }
 
     pub(super) async fn connect(&self, address: &str) -> Result<Wire, DialError> {
-        if self.is_unneeded() || is_exempt(&self.exceptions, address) {
+        if !self.applies_to(address) {
             return Ok(Tcp.dial(address).await?);
         }
-        let direct = pin!(async {
-            Tcp.dial(address).await.inspect(|_| self.direct_has_worked.store(true, Relaxed)).map_err(DialError::from)
-        });
-        let proxied = pin!(async {
-            if !self.is_in_use() || self.direct_has_worked.load(Relaxed) {
-                sleep(HEAD_START).await;
-            }
-            let proxy = self.proxy.as_ref().map_err(|message| DialError::route(message.clone()))?;
-            proxy.connect(address).await.inspect(|_| self.proxy_has_worked.store(true, Relaxed))
-        });
-        let (direct, proxied) = match select(direct, proxied).await {
-            Either::Left((Ok(wire), _)) | Either::Right((Ok(wire), _)) => return Ok(wire),
-            Either::Right((Err(error), _)) if self.is_in_use() => return Err(error),
-            Either::Left((direct, proxied)) => (direct, proxied.await),
-            Either::Right((proxied, direct)) => (direct.await, proxied),
+
+        let result = match &self.proxy {
+            Ok(proxy) => proxy.connect(address).await,
+            Err(message) => Err(DialError::route(message.clone())),
         };
-        match (direct, proxied) {
-            (Ok(wire), _) | (_, Ok(wire)) => Ok(wire),
-            (_, Err(error)) if self.is_in_use() => Err(error),
-            (Err(direct), Err(proxied)) => Err(DialError { message: format!("{direct}; {proxied}"), ..direct }),
-        }
+        result.map_err(|error| DialError { message: format!("{error}{}", self.hint()), ..error })
     }
 }
 

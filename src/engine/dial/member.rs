@@ -31,6 +31,7 @@ struct Finding {
 
 struct RoutedMember {
     inner: Arc<dyn NodeHandle>,
+    address: String,
     dialer: Dialer,
     finding: Arc<Mutex<Option<Finding>>>,
     reported: Mutex<ConnectionState>,
@@ -50,16 +51,23 @@ impl Dialer {
             let mut task = JoinSet::new();
             task.spawn(dialer.clone().examine_losses(address.to_owned(), Arc::clone(&inner), Arc::clone(&finding)));
             let reported = Mutex::new(ConnectionState::Connecting);
-            Arc::new(RoutedMember { inner, dialer: dialer.clone(), finding, reported, _task: task })
+            Arc::new(RoutedMember {
+                inner,
+                address: address.to_owned(),
+                dialer: dialer.clone(),
+                finding,
+                reported,
+                _task: task,
+            })
         })
     }
 
     /// Returns the time and the kind of a loss that the route may have caused.
-    fn loss(&self, connection: &ConnectionState) -> Option<(Instant, ConnectFailure)> {
+    fn loss(&self, address: &str, connection: &ConnectionState) -> Option<(Instant, ConnectFailure)> {
         let ConnectionState::Lost { since, failure: Some(failure), refused: false, .. } = connection else {
             return None;
         };
-        (self.is_routed()
+        (self.is_routed(address)
             && !matches!(failure, ConnectFailure::Reported(_) | ConnectFailure::Tls | ConnectFailure::Expired { .. }))
         .then_some((*since, *failure))
     }
@@ -67,7 +75,7 @@ impl Dialer {
     async fn examine_losses(self, address: String, member: Arc<dyn NodeHandle>, finding: Arc<Mutex<Option<Finding>>>) {
         let mut failed_at = None;
         loop {
-            let Some((lost_at, failure)) = self.loss(&member.snapshot().connection) else {
+            let Some((lost_at, failure)) = self.loss(&address, &member.snapshot().connection) else {
                 sleep(WATCH_INTERVAL).await;
                 continue;
             };
@@ -88,7 +96,7 @@ impl NodeHandle for RoutedMember {
     fn snapshot(&self) -> MemberSnapshot {
         let mut snapshot = self.inner.snapshot();
         let mut reported = lock(&self.reported);
-        if let Some((since, _)) = self.dialer.loss(&snapshot.connection) {
+        if let Some((since, _)) = self.dialer.loss(&self.address, &snapshot.connection) {
             let cause = lock(&self.finding).as_ref().filter(|it| it.lost_at == since).map(|it| it.cause.clone());
             match cause {
                 None => snapshot.connection.clone_from(&reported),

@@ -113,12 +113,12 @@ impl Dialer {
         }
     }
 
-    /// Whether connections take a route, on whose far side host names are resolved.
+    /// Whether connections to `address` take a route, on whose far side host names are resolved.
     #[must_use]
-    pub fn is_routed(&self) -> bool {
+    pub fn is_routed(&self, address: &str) -> bool {
         match self {
             Self::Direct => false,
-            Self::Environment(proxy) => proxy.is_in_use(),
+            Self::Environment(proxy) => socket_path(address).is_none() && proxy.applies_to(address),
             Self::Proxy(_) | Self::Kube(_) => true,
         }
     }
@@ -151,13 +151,14 @@ impl Dialer {
         }
     }
 
-    /// Returns a suffix that names the route, for a timeout that it may have caused.
+    /// Returns a suffix that names the route to `addresses`, for a timeout that it may have caused.
     #[must_use]
-    pub fn timeout_suffix(&self) -> String {
+    pub fn timeout_suffix(&self, addresses: &[impl AsRef<str>]) -> String {
+        let is_routed = addresses.iter().any(|address| self.is_routed(address.as_ref()));
         match self {
-            Self::Direct => String::new(),
+            Self::Environment(proxy) if is_routed => proxy.hint(),
+            Self::Direct | Self::Environment(_) => String::new(),
             Self::Proxy(proxy) => format!(" through {}", proxy.describe()),
-            Self::Environment(proxy) => proxy.timeout_suffix(),
             Self::Kube(_) => format!(" through kubectl ({})", kubectl::USE_SSH),
         }
     }
@@ -190,7 +191,12 @@ impl Dialer {
 
 impl fmt::Debug for Dialer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Dialer").field("is_routed", &self.is_routed()).finish()
+        f.write_str(match self {
+            Self::Direct => "Direct",
+            Self::Proxy(_) => "Proxy",
+            Self::Environment(_) => "Environment",
+            Self::Kube(_) => "Kube",
+        })
     }
 }
 
@@ -221,6 +227,10 @@ impl Net for Dialer {
     fn look_up<'a>(&'a self, address: &'a str) -> BoxFuture<'a, ()> {
         match self {
             _ if socket_path(address).is_some() => Box::pin(async {}),
+            Self::Environment(variable) if variable.applies_to(address) => match &variable.proxy {
+                Ok(proxy) => Tcp.look_up(&proxy.address),
+                Err(_) => Box::pin(async {}),
+            },
             Self::Direct | Self::Environment(_) => Tcp.look_up(address),
             Self::Proxy(proxy) => Tcp.look_up(&proxy.address),
             Self::Kube(_) => Box::pin(async move { self.prepare(&[address]).await }),

@@ -33,6 +33,8 @@ const DOMAIN: u8 = 3;
 const IPV6: u8 = 4;
 
 const HTTP_HEAD_BYTES_MAX: u64 = 16 << 10;
+/// The standard's status is 407. wstunnel sends 401, and so does tinyproxy for a wrong password.
+const ASKS_FOR_LOGIN: [u16; 2] = [401, 407];
 const BAD_LOGIN: &str = "it requires a valid user and password";
 
 /// A proxy's URL. `Display` omits the password.
@@ -192,14 +194,14 @@ impl Proxy {
 
         let sends_login = self.wants_login.load(Ordering::Relaxed);
         let (mut status, mut wire) = self.request_tunnel(target, sends_login).await?;
-        if status == 407 && !sends_login && self.user.is_some() {
+        if ASKS_FOR_LOGIN.contains(&status) && !sends_login && self.user.is_some() {
             self.wants_login.store(true, Ordering::Relaxed);
             (status, wire) = self.request_tunnel(target, true).await?;
         }
 
         match status {
             200..300 => Ok(Ok(wire)),
-            407 => Err(io::Error::other(BAD_LOGIN)),
+            _ if ASKS_FOR_LOGIN.contains(&status) => Err(io::Error::other(BAD_LOGIN)),
             status @ (500 | 502 | 503) => {
                 Ok(Err(DialError::refused(format!("the proxy cannot connect to it: HTTP status {status}"))))
             }

@@ -559,7 +559,11 @@ impl Channel {
         let late = |_| {
             SourceError::new(
                 ConnectFailure::Timeout,
-                format!("no connection within {} s{}", time_limit.as_secs_f32(), self.dialer.timeout_suffix()),
+                format!(
+                    "no connection within {} s{}",
+                    time_limit.as_secs_f32(),
+                    self.dialer.timeout_suffix(&[&self.address])
+                ),
             )
         };
         timeout_at(deadline, self.dialer.connect(&self.address))

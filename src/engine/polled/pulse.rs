@@ -138,7 +138,7 @@ async fn time_own_delay(longest: &Mutex<Duration>) -> Infallible {
 impl Pulse {
     pub(in crate::engine) fn new(options: &EngineOptions, address: &str, call: IdleCall) -> Self {
         let channel = || Channel::new(options, address, Protocol::Http1, "");
-        let is_direct = !options.dialer.is_routed();
+        let is_direct = !options.dialer.is_routed(address);
         Self { call, first: channel(), second: channel(), is_direct, fastest: None, ended_at: None, has_polled: false }
     }
 

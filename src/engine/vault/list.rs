@@ -86,7 +86,7 @@ async fn is_same_host(dialer: &Dialer, one: &str, other: &str) -> bool {
     if address::host(one) == address::host(other) {
         return true;
     }
-    if dialer.is_routed() {
+    if dialer.is_routed(one) || dialer.is_routed(other) {
         return dialer.kube().is_some_and(|kube| kube.is_same_pod(one, other));
     }
     // Put a timeout on the DNS lookups. Looking up a name that exists only inside the cluster can
@@ -143,7 +143,7 @@ impl List {
         reading.peers = self.peers();
         self.progress.apply(reading);
         if let Some((ListedMember { id, peer_address: listed, .. }, real)) = &self.moved
-            && (port(listed) != port(real) || (!dialer.is_routed() && !is_same_host(dialer, listed, real).await))
+            && (port(listed) != port(real) || (!dialer.is_routed(real) && !is_same_host(dialer, listed, real).await))
         {
             reading.peer_problems.push((
                 id.clone(),

@@ -2,17 +2,19 @@
 //! `tests/routes.sh` uses the real programs.
 
 use std::fs;
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
 use raft_tui::engine::dial::{ClientProxy, Dialer};
 use raft_tui::model::ConnectFailure;
 use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::runtime::Runtime;
 
 use crate::support::command::{clean_command, finish};
 use crate::support::nodes::PROGRAM;
-use crate::support::ports::free_ports;
+use crate::support::ports::{accept, free_ports};
 use crate::support::proxy::{self, install_kubectl};
 use crate::support::three_nodes::Cluster;
 use crate::support::wait::{retry, until};

@@ -14,6 +14,15 @@ use super::ports::{accept, free_port};
 /// Starts a proxy, which stops with the runtime, and returns its login and address. `route` maps
 /// the host and port that a client asks for to a port of 127.0.0.1.
 pub fn start(runtime: &Runtime, route: impl Fn(&str, u16) -> u16 + Send + Sync + 'static) -> String {
+    start_asking_with(407, runtime, route)
+}
+
+/// Like [`start`]. A CONNECT without the right login gets this `status`.
+pub fn start_asking_with(
+    status: u16,
+    runtime: &Runtime,
+    route: impl Fn(&str, u16) -> u16 + Send + Sync + 'static,
+) -> String {
     let address = format!("127.0.0.1:{}", free_port());
     let listener = runtime.block_on(TcpListener::bind(&address)).expect("the port should be free");
     let route = Arc::new(route);
@@ -21,7 +30,7 @@ pub fn start(runtime: &Runtime, route: impl Fn(&str, u16) -> u16 + Send + Sync +
         loop {
             let client = accept(&listener).await;
             let route = Arc::clone(&route);
-            tokio::spawn(async move { serve(client, &*route).await });
+            tokio::spawn(async move { serve(client, status, &*route).await });
         }
     });
     format!("ann:p%40ss@{address}")
@@ -29,7 +38,7 @@ pub fn start(runtime: &Runtime, route: impl Fn(&str, u16) -> u16 + Send + Sync +
 
 /// Serves one connection with SOCKS5 or CONNECT, for the login `ann:p@ss`. Like ssh, it sends no
 /// SOCKS reply if the target refuses.
-async fn serve(client: TcpStream, route: &(impl Fn(&str, u16) -> u16 + Sync)) -> io::Result<()> {
+async fn serve(client: TcpStream, login_status: u16, route: &(impl Fn(&str, u16) -> u16 + Sync)) -> io::Result<()> {
     let mut client = BufReader::new(client);
     let (port, accepted, refused): (u16, &[u8], &[u8]) = if client.read_u8().await? == 5 {
         client.read_exact(&mut [0; 3]).await?;
@@ -49,7 +58,7 @@ async fn serve(client: TcpStream, route: &(impl Fn(&str, u16) -> u16 + Sync)) ->
         let mut head = String::new();
         while client.read_line(&mut head).await? > 2 {}
         if !head.contains("Basic YW5uOnBAc3M=") {
-            return client.write_all(b"HTTP/1.1 407 No\r\n\r\n").await;
+            return client.write_all(format!("HTTP/1.1 {login_status} No\r\n\r\n").as_bytes()).await;
         }
         let (host, port) = head.split(' ').find_map(|word| word.split_once(':')).expect("there should be a target");
         let port = route(host, port.parse().expect("the port should be a number"));
