@@ -72,7 +72,7 @@ pub(super) const UNAUTHENTICATED: u32 = 16;
 
 /// etcd may refuse this call without a login, but any other gRPC server does not know it.
 const PLAIN_CHECK: PlainCheck = PlainCheck {
-    path: "/etcdserverpb.Maintenance/Status",
+    paths: &["/etcdserverpb.Maintenance/Status"],
     is_expected: |reply| reply.message().is_ok_and(|answer| !answer.is_err_and(|status| status.code == UNIMPLEMENTED)),
 };
 

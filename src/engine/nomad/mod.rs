@@ -18,7 +18,7 @@ mod signals;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::Method;
+use hyper::{Method, StatusCode};
 
 use super::addressing::{Addressing, BYPASS_REVERSE_PROXY};
 use super::dial::ClientProxy;
@@ -62,7 +62,17 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
 const PULSE: IdleCall =
     IdleCall { method: Method::GET, path: "/v1/status/leader?stale=true", interval: Duration::from_secs(1) };
 
-pub(super) const PLAIN_CHECK: PlainCheck = PlainCheck { path: PULSE.path, is_expected: names_leader };
+/// A client agent passes a valid question on to the servers, and waits for them. It refuses an
+/// invalid `wait` by itself, and logs nothing about that. The valid question is for a gateway that
+/// replaces the refusal with a page of its own.
+pub(super) const PLAIN_CHECK: PlainCheck = PlainCheck {
+    paths: &["/v1/status/leader?wait=none", PULSE.path],
+    is_expected: |reply| refuses_wait(reply) || names_leader(reply),
+};
+
+fn refuses_wait(reply: &Reply) -> bool {
+    reply.status == StatusCode::BAD_REQUEST && reply.body.starts_with(b"Invalid wait time")
+}
 
 /// The answer is the leader's address, which may be empty. An agent that cannot tell says why.
 fn names_leader(reply: &Reply) -> bool {

@@ -152,12 +152,17 @@ impl Reply {
         Some(self.server_time_ms()?.saturating_sub(then_ms))
     }
 
+    /// Whether the request lacked a valid token or login.
+    pub(in crate::engine) fn is_denial(&self) -> bool {
+        matches!(self.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)
+    }
+
     /// The body of a successful reply.
     pub(in crate::engine) fn content(&self) -> Result<&[u8], SourceError> {
         let error = |failure| SourceError::new(failure, format!("HTTP status {}", self.status));
         match self.status {
             StatusCode::OK => Ok(&self.body),
-            StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(error(ConnectFailure::Denied).persistent()),
+            _ if self.is_denial() => Err(error(ConnectFailure::Denied).persistent()),
             StatusCode::NOT_FOUND => Err(error(ConnectFailure::Other).persistent()),
             _ => Err(error(ConnectFailure::Other)),
         }
@@ -486,21 +491,35 @@ impl Channel {
 
         // Each connection is checked, because a server may have restarted with TLS.
         let check = self.conventions.plain_check;
-        let question = match self.protocol {
-            Protocol::Http1 => self.get_request(check.path, None)?,
-            Protocol::Grpc => self.grpc_request(GrpcCall { method: check.path, ..GrpcCall::default() })?,
-        };
-        let reply = self.round_trip(&mut open, question, limits::STATE, time_limit, silent).await?;
-        if !(check.is_expected)(&reply) {
-            return PlainCheck::refusal(reply).map(Err);
+        let mut reply = Reply::default();
+        for (asked, path) in check.paths.iter().enumerate() {
+            if asked > 0 {
+                open = self.reopened(open, time_limit, silent).await?;
+            }
+            let question = match self.protocol {
+                Protocol::Http1 => self.get_request(path, None)?,
+                Protocol::Grpc => self.grpc_request(GrpcCall { method: path, ..GrpcCall::default() })?,
+            };
+            reply = self.round_trip(&mut open, question, limits::STATE, time_limit, silent).await?;
+            if (check.is_expected)(&reply) {
+                let open = self.reopened(open, time_limit, silent).await?;
+                return Ok(Ok(Connection { may_carry_secrets: true, ..open }));
+            }
         }
+        PlainCheck::refusal(reply).map(Err)
+    }
 
-        // Some load balancers close the connection after each reply.
-        if timeout(time_limit, open.sender.ready()).await.map_err(|_| silent.clone())?.is_err() {
-            open = self.take_connection(time_limit, silent).await?;
+    /// Returns `open`, or a new connection if it was closed. Some load balancers do that after each reply.
+    async fn reopened(
+        &mut self,
+        mut open: Connection,
+        time_limit: Duration,
+        silent: &SourceError,
+    ) -> Result<Connection, SourceError> {
+        match timeout(time_limit, open.sender.ready()).await.map_err(|_| silent.clone())? {
+            Ok(()) => Ok(open),
+            Err(_) => self.take_connection(time_limit, silent).await,
         }
-        open.may_carry_secrets = true;
-        Ok(Ok(open))
     }
 
     async fn round_trip(

@@ -3,36 +3,40 @@
 //! A user who forgets `+tls` or mistypes a port reaches a TLS server, a redirect to one, or another
 //! program. None of them gives the answer that the engine gives to a request without a secret.
 
-use hyper::StatusCode;
-
 use super::http::Reply;
 use super::reading::SourceError;
 use crate::model::ConnectFailure;
 
-/// A request that needs no secret, and that a member answers even if it is sealed or has no leader.
+/// Requests that need no secret, and that a member answers even if it is sealed or has no leader.
 #[derive(Clone, Copy, Debug)]
 pub struct PlainCheck {
-    /// The path of a GET request, or a gRPC method with an empty request.
-    pub path: &'static str,
+    /// Paths of GET requests, or gRPC methods with an empty request. They are tried in order, until
+    /// one gets the expected answer.
+    pub paths: &'static [&'static str],
     pub is_expected: fn(&Reply) -> bool,
 }
 
 impl PlainCheck {
     /// No server passes this check, so secrets need TLS.
-    pub const NONE: Self = Self { path: "/", is_expected: |_| false };
+    pub const NONE: Self = Self { paths: &["/"], is_expected: |_| false };
 
     /// Turns an unexpected answer into the result of the call that was not made.
     pub(super) fn refusal(reply: Reply) -> Result<Reply, SourceError> {
-        // These statuses would pass for a result of the call, or for a verdict on its secret.
-        let is_denial = matches!(reply.status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN);
-        if !reply.status.is_success() && !is_denial {
+        // A denial would pass for a verdict on the secret, and a success for a result of the call.
+        let status = reply.status;
+        let message = if reply.is_denial() {
+            format!(
+                "it denies a request without a token or password (HTTP status {status}), as a gateway may, so none \
+                 was sent: use TLS, or name a server"
+            )
+        } else if status.is_success() {
+            format!(
+                "it does not answer as this engine does without TLS (HTTP status {status}), so no token or password \
+                 was sent; check the scheme and the port"
+            )
+        } else {
             return Ok(reply);
-        }
-        let message = format!(
-            "it does not answer as this engine does without TLS (HTTP status {}), so no token or password was sent; \
-             check the scheme and the port",
-            reply.status
-        );
+        };
         Err(SourceError::new(ConnectFailure::Other, message))
     }
 }

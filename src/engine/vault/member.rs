@@ -23,7 +23,10 @@ use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 use crate::util::time::ClusterDuration;
 
-pub(super) const HEALTH: &str = "/v1/sys/health";
+/// Like Vault's own client, this asks for a status below 400 in every state. Vault Agent and Vault
+/// Proxy retry any other instead of passing it on.
+pub(super) const HEALTH: &str = "/v1/sys/health?uninitcode=299&sealedcode=299&standbycode=299&drsecondarycode=299\
+    &performancestandbycode=299&removedcode=299&haunhealthycode=299";
 
 /// How long a member's report that it is active remains valid. During this time, it is assumed to
 /// be the standbys' leader.
@@ -49,13 +52,23 @@ impl Member {
         }
     }
 
+    /// Makes a call for which Vault needs no token. A gateway may demand one all the same, because
+    /// Vault's own client always sends it.
+    async fn get_public(&mut self, path: &str) -> Result<Reply, SourceError> {
+        let reply = self.channel.get(path, TIMEOUT).await?;
+        match self.cluster.token.get() {
+            Some(token) if reply.is_denial() => self.channel.get_with_token(path, Some(&token), TIMEOUT).await,
+            _ => Ok(reply),
+        }
+    }
+
     async fn read_state_once(&mut self) -> Result<(MemberStatus, Reply), SourceError> {
-        let reply = self.channel.get(HEALTH, TIMEOUT).await?;
+        let reply = self.get_public(HEALTH).await?;
         let mut state =
             MemberStatus { health: json::parse(&reply.body).or_else(|_| reply.json())?, leader: Value::Null };
         self.rate_limited_at.take_if(|at| at.elapsed() > REFUSED_INTERVAL);
         if !state.health.sealed && self.rate_limited_at.is_none() {
-            let leader = self.channel.get("/v1/sys/leader", TIMEOUT).await?;
+            let leader = self.get_public("/v1/sys/leader").await?;
             self.rate_limited_at = (leader.status == StatusCode::TOO_MANY_REQUESTS).then(Instant::now);
             // A load balancer may have routed the health and leader calls to different members. If
             // the replies disagree on whether the member is active, discard the applied index.

@@ -1,7 +1,7 @@
 //! Vault with integrated storage, read-only.
 //!
 //! Every member is asked for its own state, without a token. The token is used only for the member
-//! list and the telemetry. Nothing here accepts or sends an unseal key.
+//! list, the telemetry, and a gateway that demands it. Nothing here accepts or sends an unseal key.
 //!
 //! The member list is read every five seconds, at the active member or at a standby that forwards
 //! the calls, and the telemetry once a minute. After a denial or a rate limit, the next try is a
@@ -40,7 +40,7 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
         token_header: Some("x-vault-token"),
         headers: &[("x-vault-request", "true")],
         role_domain: None,
-        plain_check: PlainCheck { path: member::HEALTH, is_expected: is_health },
+        plain_check: PlainCheck { paths: &[member::HEALTH], is_expected: is_health },
     },
     log: Some("/v1/sys/monitor?log_level=warn&log_format=json"),
     variables: VARIABLES,
@@ -64,7 +64,6 @@ pub static ENGINE: EngineDescriptor = EngineDescriptor {
     ..EngineDescriptor::new("vault", "Vault", 8200, connect)
 };
 
-/// The status of this reply depends on the member's role, so only its body counts.
 fn is_health(reply: &Reply) -> bool {
     polled::json::parse::<serde_json::Value>(&reply.body).is_ok_and(|health| health["sealed"].is_boolean())
 }

@@ -13,8 +13,13 @@ use crate::model::{Cause, steps};
 
 /// Rate limits do not apply to this path. The other calls to Vault are small, so this one is made
 /// rarely and without a body. It reads the cluster's name from storage, but does not wait for commits.
-pub(super) const PULSE: IdleCall =
-    IdleCall { method: Method::HEAD, path: "/v1/sys/health?standbyok=true", interval: Duration::from_secs(2) };
+/// It asks for a status that a proxy passes on, as [`super::member::HEALTH`] does.
+pub(super) const PULSE: IdleCall = IdleCall {
+    method: Method::HEAD,
+    path: "/v1/sys/health?standbyok=true&perfstandbyok=true&uninitcode=299&sealedcode=299&drsecondarycode=299\
+        &removedcode=299&haunhealthycode=299",
+    interval: Duration::from_secs(2),
+};
 
 pub(super) static TELEMETRY: Endpoint = Endpoint {
     path: "/v1/sys/metrics",

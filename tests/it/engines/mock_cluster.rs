@@ -45,6 +45,8 @@ pub struct Setup {
     pub client_tls: Option<TlsAcceptor>,
     /// The members can be reached only at [`Ports::hidden`]. Decoys listen at their addresses.
     pub is_hidden: bool,
+    /// Denies every request that lacks this header, as a gateway may.
+    pub required_header: Option<&'static str>,
     /// Replaces the greeting of the NATS client port.
     pub greeting: Option<Vec<u8>>,
 }
@@ -263,6 +265,12 @@ impl Shared {
             text = format!("{text} {}", String::from_utf8_lossy(part));
         }
         lock(&self.received).push(Received { member, text, is_encrypted });
+
+        if self.setup.required_header.is_some_and(|name| !head.headers.contains_key(name)) {
+            let mut denial = Response::new(Full::default());
+            *denial.status_mut() = hyper::StatusCode::FORBIDDEN;
+            return Ok(denial);
+        }
 
         // A member passes on what only the leader can answer.
         let recorded = [member].iter().chain(&MEMBERS).find_map(|member| self.replies.get(&(*member, path.clone())));

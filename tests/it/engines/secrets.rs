@@ -270,6 +270,27 @@ fn nats_login_is_not_sent_to_another_server_on_the_client_port() {
     assert!(logins.is_empty() && ran.contains_all(&["no login was sent"]), "{logins:?} {ran:?}");
 }
 
+#[test]
+fn gateway_that_demands_the_token_gets_it_only_with_tls() {
+    for (engine, header) in [("vault", "x-vault-token"), ("nomad", "x-nomad-token"), ("consul", "x-consul-token")] {
+        let dir = tempfile::tempdir().expect("the temp dir should be created");
+        let tls = write_files(dir.path()).expect("the files should be written");
+        let cluster =
+            MockCluster::start(engine, Setup { tls: Some(tls), required_header: Some(header), ..Setup::default() });
+        let run = |line: &str| {
+            let line = format!("{line}://{} --token-file secret --timeout 1m", cluster.addresses(MEMBERS));
+            finish(&mut program(dir.path(), &line))
+        };
+
+        let plain = run(&format!("check --expect 3 --endpoints {engine}"));
+        assert!(plain.contains_all(&["use TLS, or name a server"]), "{engine}: {plain:?}");
+        assert!(with_secret(&cluster).is_empty(), "{engine}");
+
+        let secured = run(&format!("status --tls-ca ca.pem --endpoints {engine}+tls"));
+        assert!(secured.contains_all(&[" leads", "3 of 3 nodes up"]), "{engine}: {secured:?}");
+    }
+}
+
 mod nightly {
     #[test]
     #[ignore = "takes minutes; runs nightly"]

@@ -181,6 +181,27 @@ impl Interceptor for Tape {
     }
 }
 
+/// A call that some recordings have under another path.
+struct RenamedCall {
+    recorded: &'static str,
+    current: &'static str,
+}
+
+/// etcd's `/version` is as idle as `/ping` before 3.6. Vault's queries change only the status.
+const RENAMED_CALLS: [RenamedCall; 3] = [
+    RenamedCall { recorded: "/version", current: "/ping" },
+    RenamedCall {
+        recorded: "/v1/sys/health",
+        current: "/v1/sys/health?uninitcode=299&sealedcode=299&standbycode=299&drsecondarycode=299\
+            &performancestandbycode=299&removedcode=299&haunhealthycode=299",
+    },
+    RenamedCall {
+        recorded: "/v1/sys/health?standbyok=true",
+        current: "/v1/sys/health?standbyok=true&perfstandbyok=true&uninitcode=299&sealedcode=299&drsecondarycode=299\
+            &removedcode=299&haunhealthycode=299",
+    },
+];
+
 fn unused_tls() -> ClientTls {
     let file = tempfile::NamedTempFile::new().expect("a temporary file");
     let ca = rcgen::generate_simple_self_signed([]).expect("a certificate");
@@ -197,8 +218,10 @@ impl Replies {
         let file = std::fs::File::open(Self::path(row)).map_err(|error| format!("record it with BLESS=1: {error}"))?;
         let text =
             std::io::read_to_string(lz4_flex::frame::FrameDecoder::new(file)).map_err(|error| error.to_string())?;
-        // Some recordings have `/version` as the idle call of etcd, which is as idle before 3.6.
-        serde_json::from_str(&text.replace(" /version\":", " /ping\":")).map_err(|error| error.to_string())
+        let rename = |text: String, call: &RenamedCall| {
+            text.replace(&format!(" {}\":", call.recorded), &format!(" {}\":", call.current))
+        };
+        serde_json::from_str(&RENAMED_CALLS.iter().fold(text, rename)).map_err(|error| error.to_string())
     }
 
     #[tokio::main(flavor = "current_thread", start_paused = true)]
