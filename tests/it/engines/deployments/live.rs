@@ -142,4 +142,31 @@ mod nightly {
     fn all_rows_of_deployment_table_get_expected_diagnosis_on_real_servers() {
         run_rows(&env::var("ROWS").unwrap_or_default().split(',').collect::<Vec<_>>());
     }
+
+    /// Runs the function `SITUATION` of `harmless.sh` for each `ENGINE/DEPLOYMENT/SITUATION`.
+    #[test]
+    #[ignore = "needs all servers, and takes long"]
+    fn calls_and_steps_do_no_harm_to_real_servers() {
+        if let Some(name) = sandbox::name() {
+            let situation = name.rsplit('/').next().unwrap_or_default();
+            return println!("{}", must(&format!(". \"$TABLES/harmless.sh\"; {situation}")));
+        }
+        let filters = env::var("ROWS").unwrap_or_default();
+        let mut names = Vec::from(HARMLESS.map(str::to_owned));
+        names.retain(|name| filters.split(',').any(|filter| name.contains(filter)));
+        assert_eq!(sandbox::run_all(&names, |_, _| {}).unwrap_or_default(), [""; 0]);
+    }
+
+    const HARMLESS: [&str; 10] = [
+        "etcd/production/logs_stay_clean",
+        "nats/production/logs_stay_clean",
+        "vault/production/logs_stay_clean",
+        "nomad/production/logs_stay_clean",
+        "consul/production/logs_stay_clean",
+        "vault/default/proxy_passes_every_state",
+        "consul/exposed/agent_answers_without_servers",
+        "vault/default/vault_founded_at_loopback",
+        "vault/default/only_vault_member_moved",
+        "nomad/default/nomad_moved_without_majority",
+    ];
 }
