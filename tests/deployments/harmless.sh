@@ -75,7 +75,8 @@ vault_founded_at_loopback() {
   WAIT_SECONDS=40 wait_for prints '"m[23]"' autopilot 2 .leader
   set_roles "$(autopilot 2 '.leader[1:] | tonumber')"
   api "$L" cubbyhole/key '{"a":1}'
-  stop 1
+  # An active member that was removed may hang while it shuts down.
+  crash 1
   join_as_printed 1
   wait_for console check --expect 3
   has_kept_data
@@ -92,16 +93,18 @@ only_vault_member_moved() {
   has 1 before
 }
 
-# One moved server is corrected by the leader. Two leave none, and need peers.json.
-nomad_moved_without_majority() {
+# One moved server joins again once gossip has forgotten it. If all move, they need peers.json.
+nomad_servers_moved() {
   deploy; assign_roles
   wait_for store before
   crash "$F"
+  on "$F" ip addr flush dev lan
   on "$F" ip addr add "10.9.0.1$F/24" dev lan
   sed -i "/^advertise/s/10.9.0.$F/10.9.0.1$F/g" "$F.hcl"
   spawn "$F" "$F" nomad agent -config "$F.hcl"
-  WAIT_SECONDS=60 wait_for prints "10.9.0.1$F:4647" api "$L" operator/raft/configuration
-  wait_for all_ready
+  remember FLAGS "${FLAGS/10.9.0.$F/10.9.0.1$F}"
+  ask_for 'wait up to five minutes'
+  WAIT_SECONDS=300 wait_for console check --expect 3
   move_all 2
   ask_for peers.json
   recover 1 2 3

@@ -166,7 +166,7 @@ pub(super) fn procedures(product: &Product, options: &EngineOptions) -> Vec<Proc
         Procedure::fix(
             Cause::PeerAddress,
             &format!(
-                "if a server leads, give it a minute to correct the address of {{node}}. Otherwise stop all servers, list the ids and present addresses of all in {peers_file} on each, and start them"
+                "if a server leads, stop no voter, and wait up to five minutes: {{node}} is dropped, and joins again by itself. Otherwise stop all servers, list the ids and present addresses of all in {peers_file} on each, and start them"
             ),
         ),
         Procedure::fix(Cause::NotMember, JOIN),

@@ -212,7 +212,7 @@ fn procedures(client: &Client, options: &EngineOptions) -> Vec<Procedure> {
         Procedure::fix(
             Cause::PeerAddress,
             &format!(
-                "before any member restarts, and while all others are up, remove {{node}} with `{remove}`. Then stop it, move its data directory aside, start it, and ask again. If it is the only member, instead stop it, list its cluster_addr in raft/peers.json (docs/guide/vault-nomad-consul.md has the format), and start and unseal it"
+                "before any member restarts, and while all others are up, remove {{node}} with `{remove}`. Then stop or kill it, move its data directory aside, start it, and ask again. If it is the only member, instead stop it, list its cluster_addr in raft/peers.json (docs/guide/vault-nomad-consul.md has the format), and start and unseal it"
             ),
         ),
     ]

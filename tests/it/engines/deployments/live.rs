@@ -167,6 +167,6 @@ mod nightly {
         "consul/exposed/agent_answers_without_servers",
         "vault/default/vault_founded_at_loopback",
         "vault/default/only_vault_member_moved",
-        "nomad/default/nomad_moved_without_majority",
+        "nomad/default/nomad_servers_moved",
     ];
 }
