@@ -33,16 +33,22 @@ pub(super) fn flag<'a>(command: &'a Command, word: &str) -> Option<(&'a Arg, boo
     })
 }
 
-/// Returns whether the operands form a state machine command with a key but no value.
-fn lacks_value(subcommand: &str, operands: &[String]) -> bool {
+/// Returns the operands that form a state machine command, if that still lacks its key or a value.
+fn unfinished_command<'a>(subcommand: &str, operands: &'a [String]) -> Option<&'a [String]> {
     let command = match (subcommand, operands) {
         ("submit", command) => command,
         ("ctl", [verb, command @ ..]) if verb.eq_ignore_ascii_case("submit") => command,
-        _ => return false,
+        _ => return None,
     };
     let grammar = Grammar::default();
     let parses_with = |more| grammar.parse(&format!("submit {}{more}", grammar.commands().join_words(command))).is_ok();
-    command.len() >= 2 && !parses_with("") && (parses_with(" x") || parses_with(" x x"))
+    let can_be_finished = [" x", " x x", " x x x"].into_iter().any(parses_with);
+    (!command.is_empty() && !parses_with("") && can_be_finished).then_some(command)
+}
+
+/// Returns whether the operands form a state machine command with a key but no value.
+fn lacks_value(subcommand: &str, operands: &[String]) -> bool {
+    unfinished_command(subcommand, operands).is_some_and(|command| command.len() >= 2)
 }
 
 /// Rewrites a command line so that clap does not mistake values that start with a hyphen for flags.
@@ -72,8 +78,9 @@ pub(super) fn protect_values(mut command: &Command, line: &[OsString]) -> Result
                     words.next_if(|next| *next != "--" && flag(command, next).is_none() && !looks_like_flag(next));
                 kept.push(value.map_or_else(|| word.to_owned(), |value| format!("{word}={value}")));
             }
-            None if is_help(word) && lacks_value(command.get_name(), &operands) => {
-                return Err(format!("nothing was submitted: to store the value `{word}`, write `--` before it"));
+            // A script would take the help for a success.
+            None if is_help(word) && unfinished_command(command.get_name(), &operands).is_some() => {
+                return Err(format!("nothing was submitted: to use `{word}` as a key or value, write `--` before it"));
             }
             None if takes_operations && (!looks_like_flag(word) || lacks_value(command.get_name(), &operands)) => {
                 operands.push(word.to_owned());

@@ -419,3 +419,13 @@ fn export_of_etcd_reads_one_revision_and_counts_leases() {
     let said = String::from_utf8_lossy(&compacted.stderr);
     assert!(!compacted.status.success() && said.contains("incomplete") && said.contains("compacted"), "{said}");
 }
+
+#[test]
+fn key_or_value_that_asks_for_help_is_no_success() {
+    let shell = Shell::new();
+    for command in ["SET -h v", "SET k -h", "DELETE -h", "INCR --help", "CAS -h a b"] {
+        shell.expect(&format!("raft-tui submit --endpoints lab:1 {command}"), 64, &["write `--` before it"]);
+        shell.ok(&format!("raft-tui submit --endpoints lab:1 -- {}", command.replace("a b", "NONE b")));
+    }
+    shell.expect("raft-tui submit --help", 0, &["Usage"]);
+}
