@@ -69,6 +69,11 @@ async fn output(
 
     // A script may echo its command line. One without arguments holds no password.
     secrets.extend(arguments.last().filter(|line| line.contains(' ')).cloned());
+    secrets.extend(arguments.iter().flat_map(|line| secrets_assigned(line)));
+
+    // A secret may contain a shorter one, and must go as a whole.
+    secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+
     let out = first_line(child.stdout.take(), &secrets);
     let err = first_line(child.stderr.take(), &secrets);
     let ended = async {
@@ -81,6 +86,19 @@ async fn output(
     let (status, out, err) = tokio::join!(ended, out, err);
     let status = status?;
     Ok((status, out.or(err).unwrap_or_else(|| status.to_string())))
+}
+
+/// Returns the values that a shell command gives to variables such as `DB_PASSWORD`.
+fn secrets_assigned(line: &str) -> Vec<String> {
+    let mut secrets = Vec::new();
+    for word in line.split(|c: char| c.is_whitespace() || c == ';') {
+        let Some((name, value)) = word.split_once('=') else { continue };
+        let value = value.trim_matches(['"', '\'']);
+        if redact::is_secret_name(name) && !value.is_empty() {
+            secrets.push(value.to_owned());
+        }
+    }
+    secrets
 }
 
 /// Returns the secrets that a command can find through its variables, and so might print.

@@ -3,6 +3,8 @@
 //! Conditions that the user wrote are never changed. If one needs the missing clients, the drill is
 //! refused before it starts.
 
+use std::time::Duration;
+
 use super::condition::{Comparison, DrillCondition, Metric, Operand, Subject, TimeQualifier};
 use super::probe::{ApplicationProbe, ProbeName};
 use super::{Drill, Step, catalog, file};
@@ -33,9 +35,9 @@ const fn fits_any_engine(condition: &DrillCondition) -> bool {
     !condition.metric.is_client_metric() && !matches!(condition.metric, Metric::Elections | Metric::Role)
 }
 
-/// Returns a step without what people change in a copy: its note, its pause and its conditions on probes.
+/// Returns a step without what people change in a copy: its note, pause, length and conditions on probes.
 fn essence(step: &Step) -> Step {
-    let mut step = Step { note: String::new(), manual: false, ..step.clone() };
+    let mut step = Step { note: String::new(), manual: false, ttl: Duration::ZERO, ..step.clone() };
     step.expect.retain(|condition| condition.probe().is_none());
     step.after.retain(|condition| condition.probe().is_none());
     step
@@ -98,6 +100,11 @@ impl Drill {
 
         let Some(Original { name, drill: original }) = self.original() else { return };
         let Some(hypothesis) = catalog::hypothesis_without_clients(name) else { return };
+
+        // Conditions go without a word only from the very steps for which that hypothesis was written.
+        if !self.steps.iter().map(|step| step.ttl).eq(original.steps.iter().map(|step| step.ttl)) {
+            return;
+        }
 
         // What the user has added or reworded in a copy stays.
         if self.hypothesis == original.hypothesis {

@@ -82,8 +82,10 @@ fn copy_of_a_built_in_drill_is_judged_like_it() {
             assert_eq!(conditions(&edit(text), has_clients), conditions(text, has_clients), "{name}");
         }
     }
-    let (built_in, _) = conditions(catalog::text("kill-leader").unwrap(), true);
-    assert!(on_probes(&built_in).contains(&"probe shop == ok within 5s".to_owned()), "{built_in:?}");
+    for ttl in ["6s", "8s"] {
+        let (found, _) = conditions(&catalog::text("kill-leader").unwrap().replace("6s", ttl), true);
+        assert!(on_probes(&found).contains(&"probe shop == ok within 5s".to_owned()), "{found:?}");
+    }
 }
 
 #[test]

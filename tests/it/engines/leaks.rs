@@ -309,7 +309,7 @@ fn no_output_or_file_holds_a_secret_that_is_in_use() {
 fn drill_report_holds_no_secret_of_its_commands_and_no_output_of_a_probe() {
     let drill = "[drill]\nname = 'x'\nhypothesis = 'y'\nnodes = 3\n\
                  steady_state = ['probe app == failed']\n# mysql -p%\n\
-                 [probe.app]\nrun = ': -a %; cat secret; echo cannot reach https://ann:%@db/% $APP_PASSWORD $ETCDCTL_USER $(cat $RAFT_TUI_TOKEN_FILE) >&2; exit 1'\n\
+                 [probe.app]\nrun = 'OWN_TOKEN=x%x; : -a %; cat secret; echo $OWN_TOKEN cannot reach https://ann:%@db/% $APP_PASSWORD $ETCDCTL_USER $(cat $RAFT_TUI_TOKEN_FILE) >&2; exit 1'\n\
                  [alert]\nrun = 'TOKEN=% true -p% https://ann:%@monitor/?apikey=% -H \"Authorization: Bearer %\"'\nwithin = '1s'\n\
                  [[step]]\nfault = 'crash leader'\nttl = '1s'\nexpect = ['leaders == 1 within 1s']\n";
     let bench = Bench::new(&[("drill.toml", drill)]);
@@ -317,7 +317,7 @@ fn drill_report_holds_no_secret_of_its_commands_and_no_output_of_a_probe() {
     for flag in ["--dry-run", "--report out"] {
         let output = bench.run(&format!("{run} {flag}"));
         assert!(
-            output.contains_all(&["cannot reach (hidden) (hidden) root:(hidden) chaos console (hidden)"]),
+            output.contains_all(&["(hidden) cannot reach (hidden) (hidden) root:(hidden) chaos console (hidden)"]),
             "{output:?}"
         );
     }
