@@ -16,6 +16,12 @@ use crate::util::time::{UnixTime, millis};
 /// How long a replacement is reported. An alert that waits for two minutes still fires.
 const WARNING_TIME: Duration = Duration::from_mins(5);
 
+/// For this long after a `check`, other commands compare with what it saw.
+const PREVIEW_TIME: Duration = Duration::from_hours(1);
+
+/// The readings in a view may be this much older than the view.
+const READINGS_AGE_MAX: Duration = Duration::from_secs(5);
+
 /// A commit index never falls, but engines report it a little late.
 const COMMIT_MARGIN: u64 = 1_000;
 
@@ -56,6 +62,8 @@ pub(crate) struct KnownOrigin {
     origin: Option<Origin>,
     commit: Option<u64>,
     noticed: Option<Noticed>,
+    #[serde(rename = "checked_ms", with = "millis")]
+    checked_at: UnixTime,
 }
 
 /// How far the log of a leader with a majority reaches.
@@ -87,6 +95,8 @@ impl KnownOrigin {
             *self = Self { noticed: Some(Noticed { replacement, at: view.unix_time }), ..Self::default() };
         }
 
+        self.checked_at = view.unix_time;
+
         // What cannot be read during an outage must still be known after it.
         if let Some(progress) = progress {
             self.commit = Some(progress.commit);
@@ -112,6 +122,20 @@ impl KnownOrigin {
         let progress = progress?;
         let is_far_lower = progress.furthest < before / 2 || progress.furthest + COMMIT_MARGIN < before;
         is_far_lower.then_some(Replacement::Commit { before, now: progress.commit })
+    }
+
+    /// Returns what a `check` would report now. Only `check` starts the five minutes, so the
+    /// comparison ends soon after the last one, or else the warning would never end.
+    pub(crate) fn preview(mut self, view: &ClusterView) -> Option<Replacement> {
+        let age = view.unix_time.since(self.checked_at);
+        if age < READINGS_AGE_MAX {
+            // That check may have seen a newer commit index than the view has.
+            self.commit = None;
+        }
+        if age < PREVIEW_TIME {
+            self.update(view);
+        }
+        self.recent_replacement(view.unix_time)
     }
 
     /// Returns the replacement that is still worth a warning at `now`.
@@ -186,6 +210,22 @@ mod tests {
         let late_report = cluster(7, &[1, 2, 3], 89_900);
         for now in [restarted, lower_term, one_wiped, late_report, without_majority(cluster(7, &[], 5))] {
             assert_eq!(after(&[before.clone(), now, before.clone()]), None);
+        }
+    }
+
+    #[test]
+    fn other_commands_see_a_replacement_first_but_not_forever() {
+        let mut known = KnownOrigin::default();
+        known.update(&cluster(1, &[], 90_000));
+        for (id, commit, seconds, is_reported) in [
+            (2, 90_000, 1, true),
+            (1, 7, 60, true),
+            (1, 80_000, 1, false),
+            (2, 7, 3_600, false),
+            (1, 90_000, 60, false),
+        ] {
+            let view = ClusterView { unix_time: START + Duration::from_secs(seconds), ..cluster(id, &[], commit) };
+            assert_eq!(known.clone().preview(&view).is_some(), is_reported, "{id}, {commit}, {seconds}");
         }
     }
 

@@ -163,9 +163,9 @@ impl Endpoints {
         self.resolve().ok()?.origin_file()
     }
 
-    /// Returns what a `check` of this cluster has recently warned about, so that other commands agree.
+    /// Returns what a `check` of this cluster would warn about, so that other commands agree.
     fn recent_replacement(&self, view: &ClusterView) -> Option<Replacement> {
-        self.origin_file()?.load::<KnownOrigin>().recent_replacement(view.unix_time)
+        self.origin_file()?.load::<KnownOrigin>().preview(view)
     }
 
     /// Returns the same flags without `--group`.

@@ -122,6 +122,7 @@ fn check_warns_when_all_data_is_gone_and_not_after_a_restart() {
         assert!(!shell.run(&check).text.contains("replaced"));
 
         restart(&mut nodes, true);
+        assert!(shell.run(&format!("raft-tui status {flags}")).contains_all(&["the data was replaced"]));
         for _ in 0..2 {
             shell.expect(&check, 1, &["the data was replaced, or the endpoints lead elsewhere"]);
         }
