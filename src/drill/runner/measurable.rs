@@ -44,6 +44,11 @@ fn is_reported(condition: &DrillCondition, view: &ClusterView) -> bool {
         return true;
     }
 
+    // Every engine names its leader, so a new cluster need not wait for its first election here.
+    if condition.metric == Metric::Leader {
+        return true;
+    }
+
     let step = StepContext { term_before: highest_term(view), ..StepContext::default() };
     if matches!(condition.operand, Operand::TermBefore(_)) && step.term_before.is_none() {
         return false;
