@@ -374,7 +374,7 @@ pub fn restore() {
             let _ = write!(out, "\x1b]2;\x1b\\{RESTORE_TITLE}");
         }
 
-        // Without an alternate screen, the picture stays, and the prompt belongs below it.
+        // Without an alternate screen, the last frame stays, and the prompt belongs below it.
         let last_row = size().map_or(0, |(_, height)| height.saturating_sub(1));
         let _ = queue!(out, ResetColor, MoveTo(0, last_row), Clear(ClearType::CurrentLine));
         let _ = execute!(out, DisableBracketedPaste, LeaveAlternateScreen, Show);

@@ -468,7 +468,7 @@ fn parse_probes(file: &DrillFile) -> ParseResult<Vec<ApplicationProbe>> {
 }
 
 /// Returns the text of a drill file for reports, which are passed around. Commands and URLs often
-/// hold a password, and so may a comment, which is why the file is printed anew.
+/// hold a password, and so may a comment, which is why the file is printed again from its values.
 fn shared_source(text: &str) -> Result<String, toml::de::Error> {
     const LEFT_OUT: &str = "(left out)";
     let mut file: toml::Table = text.parse()?;

@@ -60,7 +60,7 @@ fn every_probe_must_work_unless_a_condition_in_that_place_says_otherwise() {
 }
 
 #[test]
-fn copy_of_a_built_in_drill_is_judged_like_it() {
+fn copy_of_a_built_in_drill_is_checked_like_it() {
     let edits: [fn(&str) -> String; 6] = [
         |text| format!("# for our game day\n{text}"),
         |text| text.replace('\n', "\r\n"),

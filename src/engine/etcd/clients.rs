@@ -113,7 +113,7 @@ impl Api {
         }
 
         let RangeResponse { header, mut kvs, more } = match self.range(range).await {
-            // The revision is gone for good, so another attempt would fail too.
+            // The revision is gone permanently, so another attempt would fail too.
             Err(error) if error.message.contains("has been compacted") => {
                 return Ok(ClientOutcome::NotApplied { reason: COMPACTED.into() });
             }

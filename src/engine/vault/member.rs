@@ -52,7 +52,7 @@ impl Member {
         }
     }
 
-    /// Makes a call for which Vault needs no token. A gateway may demand one all the same, because
+    /// Makes a call for which Vault needs no token. A gateway may demand one anyway, because
     /// Vault's own client always sends it.
     async fn get_public(&mut self, path: &str) -> Result<Reply, SourceError> {
         let reply = self.channel.get(path, TIMEOUT).await?;

@@ -128,7 +128,7 @@ impl Successors {
         self.unproven().iter().chain(&self.outlived).filter_map(|id| id.created_at_us).max().unwrap_or(0)
     }
 
-    /// Records that the cluster `theirs` has answered at the own address of `member`.
+    /// Records that the cluster `theirs` has answered at the address of `member` itself.
     pub(super) fn meet(&mut self, ours: &Lineage, theirs: &Lineage, member: NodeId, address: &str, now_us: u64) {
         let id = SuccessorId::of(theirs);
         if !theirs.succeeds(ours) {

@@ -35,7 +35,7 @@ pub(in crate::engine::polled) async fn inspect(mut wire: Wire, host: &str) -> Op
 }
 
 /// Sends what the client has to say, and passes it the server's next bytes. Returns `None` if the
-/// handshake cannot go on.
+/// handshake cannot continue.
 async fn exchange(client: &mut ClientConnection, wire: &mut Wire) -> Option<()> {
     let mut outgoing = Vec::new();
     while client.wants_write() {
