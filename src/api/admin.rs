@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use super::advice::for_library;
 use super::failure::Failure;
-use super::wording::for_library;
 use super::{Client, ErrorKind, OperationError};
 use crate::model::{Answer, MemberOperation, Operation, RefusalCode};
 use crate::raft::NodeId;

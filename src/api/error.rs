@@ -6,8 +6,8 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use super::ErrorKind;
+use super::advice::for_library;
 use super::failure::Failure;
-use super::wording::for_library;
 use crate::server::host::{HaltReason, HostError};
 use crate::session::ClusterError;
 
@@ -103,14 +103,12 @@ impl ConnectError {
     }
 
     pub(super) fn from_file(error: impl Error + Send + Sync + 'static) -> Self {
-        let failure = Failure::new(ErrorKind::InvalidInput, for_library(&error.to_string()));
+        let failure = Failure::new(ErrorKind::InvalidInput, error.to_string());
         Self { failure, file_error: Some(Arc::new(AssertUnwindSafe(Box::new(error)))) }
     }
 
     pub(super) fn from_attach(error: &ClusterError) -> Self {
-        // A client's builder has `tls_ca` where a server's has `tls`.
-        let message = for_library(&error.to_string().replace(" --tls-ca", " tls_ca()"));
-        Self::new(Failure::new(attach_kind(error), message))
+        Self::new(Failure::new(attach_kind(error), for_library(&error.message())))
     }
 }
 
@@ -236,7 +234,7 @@ impl Error for NodeError {
 
 impl From<ClusterError> for NodeError {
     fn from(error: ClusterError) -> Self {
-        let text = for_library(&error.to_string());
+        let text = for_library(&error.message());
         match error {
             ClusterError::InvalidNodeCount { .. }
             | ClusterError::NodeCountMismatch { .. }
@@ -262,7 +260,7 @@ impl From<ClusterError> for NodeError {
 
 impl From<HostError> for NodeError {
     fn from(error: HostError) -> Self {
-        let text = for_library(&error.to_string());
+        let text = for_library(&error.message());
         match error {
             HostError::Members(_)
             | HostError::Exposed { .. }

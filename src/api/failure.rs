@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::ErrorKind;
-use super::wording::for_library;
-use crate::model::{Answer, ClusterView, ConnectFailure, Lockout, NodeView, RunState, SessionMode, narrate};
+use super::advice::for_library;
+use crate::model::{Answer, ClusterView, ConnectFailure, Lockout, Message, NodeView, RunState, SessionMode, narrate};
 use crate::node::ClientOutcome;
 use crate::node::driver::HaltReason;
 
@@ -36,7 +36,7 @@ impl Failure {
     }
 
     /// Describes the halt of a node that was running.
-    pub(super) fn halted(reason: HaltReason, message: &str) -> Self {
+    pub(super) fn halted(reason: HaltReason, message: &Message) -> Self {
         let kind = if reason == HaltReason::Removed { ErrorKind::Removed } else { ErrorKind::Halted };
         Self::new(kind, for_library(message))
     }
@@ -45,11 +45,11 @@ impl Failure {
         use ClientOutcome::{NotApplied, ReadFailed, Unknown};
         let (kind, message) = match answer {
             Answer::Client { outcome: NotApplied { reason } | ReadFailed { reason } | Unknown { reason }, .. } => {
-                (reason.code().map_or(ErrorKind::Other, ErrorKind::from_code), reason.to_string())
+                (reason.code().map_or(ErrorKind::Other, ErrorKind::from_code), reason.message())
             }
             Answer::Refused { code, message } => (ErrorKind::from_code(*code), message.clone()),
             Answer::TimedOut { message } => (ErrorKind::TimedOut, message.clone()),
-            answer => (ErrorKind::Other, narrate::describe_answer(answer)),
+            answer => (ErrorKind::Other, narrate::describe_answer(answer).into()),
         };
         Self::new(kind, for_library(&message))
     }

@@ -5,8 +5,8 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use tokio::sync::watch;
 
+use super::advice::for_library;
 use super::failure::Failure;
-use super::wording::for_library;
 use super::{ErrorKind, Notifications, ServerStatus};
 use crate::node::ClientOutcome;
 use crate::node::driver::{ClientRequest, Report};
@@ -79,9 +79,10 @@ impl LocalNode {
         match outcome.await {
             Ok(ClientOutcome::Value { index, reply }) => Ok((index.0, reply)),
             Ok(ClientOutcome::Busy { .. }) => Err(Failure::new(ErrorKind::NotReady, "too many requests are waiting")),
-            Ok(ClientOutcome::ReadFailed { reason }) => {
-                Err(Failure::new(reason.code().map_or(ErrorKind::TimedOut, ErrorKind::from_code), reason.to_string()))
-            }
+            Ok(ClientOutcome::ReadFailed { reason }) => Err(Failure::new(
+                reason.code().map_or(ErrorKind::TimedOut, ErrorKind::from_code),
+                for_library(&reason.message()),
+            )),
             Ok(_) | Err(_) => Err(self.stop_reason()),
         }
     }

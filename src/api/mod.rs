@@ -7,6 +7,7 @@
 //! [`Duration`]: std::time::Duration
 
 mod admin;
+mod advice;
 mod client;
 mod cluster;
 mod error;
@@ -16,7 +17,6 @@ mod kind;
 mod local;
 mod notification;
 mod server;
-mod wording;
 
 pub use admin::ClusterAdmin;
 pub use client::{Applied, Client, ClientBuilder};

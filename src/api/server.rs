@@ -11,7 +11,6 @@ use std::time::Duration;
 use super::client::{CLIENT_TIMEOUT, ticks};
 use super::failure::Failure;
 use super::local::LocalNode;
-use super::wording::for_library;
 use super::{Client, NodeError, ServerHandle};
 use crate::machine::StateMachine;
 use crate::raft::NodeId;
@@ -370,7 +369,7 @@ impl ServerBuilder {
             .config
             .timing
             .with(self.election_timeout.map(micros), self.heartbeat.map(micros))
-            .map_err(|message| NodeError::Settings(for_library(&message)))?;
+            .map_err(NodeError::Settings)?;
         if peers.is_empty() {
             if join.is_empty() && self.data_dir.as_deref().is_none_or(host::needs_peers) {
                 return Err(missing("peers"));

@@ -14,7 +14,7 @@ use super::reasons::reason::{NodeProblem, Reason};
 use super::rules::{self, Scope};
 use super::text::reason::{describe_problems, is_alike};
 use super::verdict::{Verdict, is_electing};
-use crate::model::{AlarmKind, ClusterView, NodeView, Operation, RunState, Target, Topic};
+use crate::model::{AlarmKind, ClusterView, NodeView, Operation, RunState, Target, Topic, message};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::text::safe;
 use crate::util::time::ClusterDuration;
@@ -156,10 +156,8 @@ impl Diagnosis {
             if let Some(disk) = disks.find(|disk| share_member(finding, disk)) {
                 let members = format_node_ids(&disk.members());
                 let _ = write!(finding.text, ", and disk writes are slow on {members}");
-                finding.next_step.text = format!(
-                    "check the disk of {members}, which may be the cause or only seem slow. Also {}",
-                    finding.next_step.text
-                );
+                let check = format!("check the disk of {members}, which may be the cause or only seem slow");
+                finding.next_step.text = message!["{check}. Also ", &finding.next_step.text];
             }
         }
     }
@@ -187,7 +185,7 @@ impl Diagnosis {
                 }
                 _ => "the other direction".to_owned(),
             };
-            let _ = write!(finding.next_step.text, " (and likewise {others})");
+            finding.next_step.text.push(format!(" (and likewise {others})"));
         }
         self.findings = joined;
     }

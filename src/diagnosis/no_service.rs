@@ -3,7 +3,6 @@
 //! No session can be opened then. Yet such replies come from the cluster, unlike a failure of this
 //! console's token, TLS or route, and so they show an outage.
 
-use std::fmt::Write as _;
 use std::sync::Arc;
 
 use super::diagnose::Diagnosis;
@@ -13,7 +12,7 @@ use super::kind::Kind;
 use super::reasons::next_step::NextStep;
 use super::reasons::reason::Reason;
 use super::verdict::Verdict;
-use crate::model::{Cause, ClusterView, ConnectFailure, EngineInfo};
+use crate::model::{Cause, ClusterView, ConnectFailure, EngineInfo, message};
 
 /// What the endpoints said when none of them served.
 #[derive(Clone, Debug)]
@@ -105,7 +104,7 @@ impl NoService {
                 if let [_, others @ ..] = &self.addresses(|other| other == *failure)[..]
                     && !others.is_empty()
                 {
-                    let _ = write!(step.text, " (and likewise {})", others.join(" "));
+                    step.text.push(format!(" (and likewise {})", others.join(" ")));
                 }
                 steps.push(step);
             }
@@ -115,7 +114,7 @@ impl NoService {
             steps.push(evidence.or_logs(&NextStep::new(format!("start or restart {absent}")), &absent));
         }
         let joined = steps.into_iter().reduce(|first, next| NextStep {
-            text: format!("{first}. Also {next}"),
+            text: message![first.message(), ". Also ", next.message()],
             command: first.command.or(next.command),
         });
         joined.unwrap_or_else(|| evidence.all_logs_step())

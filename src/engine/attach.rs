@@ -11,11 +11,14 @@ use super::dial::{Dialer, Kube};
 use super::native::{kept, member};
 use crate::machine::CommandSet;
 use crate::model::signal::SignalTable;
-use crate::model::{Access, Capabilities, ConnectFailure, EngineInfo, Hosting, Limits, Pace, Supported};
+use crate::model::{
+    Access, Capabilities, ConnectFailure, EngineInfo, Hosting, Limits, Message, Pace, Supported, message,
+};
 use crate::raft::Ticks;
 use crate::server::control::client::ConnectionSpec;
 use crate::server::control::protocol::SubscriptionLevel;
 use crate::server::control::tokens::{Token, random_session};
+use crate::session::Silence;
 use crate::session::clock::SessionClock;
 #[cfg(feature = "console")]
 use crate::session::groups::SurveyGroups;
@@ -47,14 +50,11 @@ pub const CAPABILITIES: Capabilities = Capabilities {
 };
 
 /// The advice if no member responds where a cluster is known to be.
-pub(crate) const OUTAGE_ADVICE: &str = "A cluster belongs there, so it is down or cut off from this machine. Start its members. \
+const OUTAGE_ADVICE: &str = "A cluster belongs there, so it is down or cut off from this machine. Start its members. \
     If they exit again, `raft-tui logs FILE` finds the cause in their logs";
 
 /// `check` prints this too, and its line must not have the `|` of a complete command.
 const PASS_LOGS: &str = "pass the servers' logs to `raft-tui logs`, which looks for the cause";
-
-/// The remark if a connection fails because of TLS or the credentials.
-pub(crate) const SERVER_RESPONDS: &str = "A server runs there, so the cluster may be working";
 
 /// An external Raft implementation, such as etcd.
 #[derive(Clone)]
@@ -239,9 +239,46 @@ impl AttachSpec {
 pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> {
     spec.resolve_hosts().await;
     let (dial, hub) = spec.dialer_and_config();
+    let addresses = spec.addresses.clone();
+    let launcher = RemoteCluster { dial, route: spec.route.clone(), addresses, clock: (spec.clock)() };
+    let mut hub = Hub::new(hub, Box::new(launcher));
+    hub.fall_back_to(&spec.fallback_addresses).await;
+
+    hub.wait_for_first_response(spec.extra_time).await.map_err(|error| match error {
+        ClusterError::Unreachable { reason, .. } => explain_silence(&spec, &hub, reason),
+        ClusterError::NoRaftState { reason, outage: outage @ Some(_) } => {
+            ClusterError::NoRaftState { reason: format!("{reason}. `raft-tui why` has the next step"), outage }
+        }
+        other => other,
+    })?;
+
+    if spec.requires_one_cluster {
+        hub.check_one_cluster().await?;
+    }
+    Ok(hub.serve())
+}
+
+/// Adds to the errors of the connections what they mean, and what to do.
+fn explain_silence(spec: &AttachSpec, hub: &Hub, errors: Message) -> ClusterError {
+    // The errors of a proxy say nothing about the members.
+    if let Some(cause) = hub.route_failure() {
+        let reason = message!["{cause}. The cluster may be working"];
+        return ClusterError::Unreachable { reason, silence: Silence::Unexplained };
+    }
+
     let was_there = spec.is_preset || spec.past_file.as_ref().is_some_and(PastFile::exists);
     let is_external = spec.engine.is_some();
-    let advice = if was_there {
+    let mut silence = Silence::Unexplained;
+    let remark = if hub.has_failure(ConnectFailure::Tls) || hub.has_failure(ConnectFailure::Denied) {
+        silence = Silence::ServerResponds;
+        "A server runs there, so the cluster may be working".to_owned()
+    } else if let Some(trouble) = spec.route.kube().and_then(Kube::describe_stopped) {
+        trouble
+    } else if was_there && hub.has_failure(ConnectFailure::NoAnswer) {
+        let step = if is_external { PASS_LOGS } else { "the server is frozen or overloaded" };
+        format!("If the route is not too slow, {step}")
+    } else if was_there {
+        silence = Silence::Outage;
         OUTAGE_ADVICE.to_owned()
     } else if is_external {
         format!(
@@ -251,37 +288,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     } else {
         "Check that a node is running there, and that this is its control address".to_owned()
     };
-    let launcher = RemoteCluster { dial, route: spec.route.clone(), addresses: spec.addresses, clock: (spec.clock)() };
-    let mut hub = Hub::new(hub, Box::new(launcher));
-    hub.fall_back_to(&spec.fallback_addresses).await;
-    hub.wait_for_first_response(spec.extra_time).await.map_err(|error| match error {
-        ClusterError::Unreachable { .. } if let Some(cause) = hub.route_failure() => {
-            ClusterError::Unreachable { reason: format!("{cause}. The cluster may be working") }
-        }
-        ClusterError::Unreachable { reason }
-            if hub.has_failure(ConnectFailure::Tls) || hub.has_failure(ConnectFailure::Denied) =>
-        {
-            ClusterError::Unreachable { reason: format!("{reason}. {SERVER_RESPONDS}") }
-        }
-        ClusterError::Unreachable { reason }
-            if let Some(trouble) = spec.route.kube().and_then(Kube::describe_stopped) =>
-        {
-            ClusterError::Unreachable { reason: format!("{reason}. {trouble}") }
-        }
-        ClusterError::Unreachable { reason } if was_there && hub.has_failure(ConnectFailure::NoAnswer) => {
-            let step = if is_external { PASS_LOGS } else { "the server is frozen or overloaded" };
-            ClusterError::Unreachable { reason: format!("{reason}. If the route is not too slow, {step}") }
-        }
-        ClusterError::NoRaftState { reason, outage: outage @ Some(_) } => {
-            ClusterError::NoRaftState { reason: format!("{reason}. `raft-tui why` has the next step"), outage }
-        }
-        ClusterError::Unreachable { reason } => ClusterError::Unreachable { reason: format!("{reason}. {advice}") },
-        other => other,
-    })?;
-    if spec.requires_one_cluster {
-        hub.check_one_cluster().await?;
-    }
-    Ok(hub.serve())
+    ClusterError::Unreachable { reason: message![errors, ". {remark}"], silence }
 }
 
 /// Implements `Launcher` for a cluster that is already running, so it has nothing to launch.

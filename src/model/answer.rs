@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::client_outcome::ClientOutcome;
 use super::cluster_view::ClusterView;
 use super::event::ClusterEvent;
+use super::message::Message;
 use super::operation::OperationId;
 use super::refusal::RefusalCode;
 use crate::machine::{CommandSet, ReplyValue};
@@ -30,10 +31,10 @@ pub enum Answer {
     Refused {
         code: RefusalCode,
         /// The reason for the refusal and a suggested alternative.
-        message: String,
+        message: Message,
     },
     /// The awaited condition was not met before the timeout.
-    TimedOut { message: String },
+    TimedOut { message: Message },
 }
 
 impl Answer {

@@ -1,12 +1,11 @@
 //! The outcome of a client request, and the reasons for a failure.
 
-use std::borrow::Cow;
 use std::fmt;
 
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::RefusalCode;
+use super::{Advice, Message, RefusalCode, message};
 use crate::raft::{ChangeRefusal, Index, Lack, LogPosition, NodeId, Shortage, format_node_ids};
 
 /// The outcome of a client's request.
@@ -79,10 +78,12 @@ pub enum FailureReason {
     ReplyTooLarge,
     /// The node has not applied enough of the log to answer a local read.
     StateNotRestored,
+    /// The client has found no leader before its timeout.
+    NoLeaderInTime,
     /// Like `Other`, but the client knows the cause. The code is not serialized.
-    Coded(RefusalCode, Cow<'static, str>),
+    Coded(RefusalCode, Message),
     /// Any other reason, as a message for the user. It never counts as transient.
-    Other(Cow<'static, str>),
+    Other(Message),
 }
 
 /// Clients recognize a refusal for lack of space by this start, so it must never change.
@@ -94,12 +95,12 @@ impl FailureReason {
     pub(crate) fn no_space(shortage: &Shortage) -> Self {
         let nodes = format_node_ids(&shortage.nodes);
         let effect = "commands that add data are refused until data is deleted or";
-        let text = match shortage.lack {
+        let message = match shortage.lack {
             Lack::Disk if shortage.refuses_all => {
-                format!("{NO_SPACE} on {nodes}: all commands are refused until space is added")
+                message!["{NO_SPACE} on {nodes}: all commands are refused until space is added"]
             }
-            Lack::Disk => format!("{NO_SPACE} on {nodes}: {effect} space is added"),
-            Lack::DiskOrMemory => format!("{NO_SPACE} or memory on {nodes}: {effect} room is added; run `why`"),
+            Lack::Disk => message!["{NO_SPACE} on {nodes}: {effect} space is added"],
+            Lack::DiskOrMemory => message!["{NO_SPACE} or memory on {nodes}: {effect} room is added; ", Advice::AskWhy],
             Lack::Memory { leader } => {
                 let others: Vec<_> = shortage.nodes.iter().copied().filter(|node| *node != leader).collect();
                 let too = if others.is_empty() {
@@ -107,10 +108,10 @@ impl FailureReason {
                 } else {
                     format!(" (also full: {})", format_node_ids(&others))
                 };
-                format!("{NO_MEMORY}out of memory on {leader}{too}: {effect} memory is added")
+                message!["{NO_MEMORY}out of memory on {leader}{too}: {effect} memory is added"]
             }
         };
-        Self::Coded(RefusalCode::NoSpace, text.into())
+        Self::Coded(RefusalCode::NoSpace, message)
     }
 
     /// Whether the same request may succeed if the client sends it again, to any node.
@@ -127,6 +128,7 @@ impl FailureReason {
             Self::Unconfirmed => RefusalCode::TimedOut,
             Self::SessionFull => RefusalCode::Busy,
             Self::ValueTooLarge | Self::ReplyTooLarge => RefusalCode::OutOfBounds,
+            Self::NoLeaderInTime => RefusalCode::NoLeader,
             Self::Coded(code, _) => *code,
             Self::Other(_) => return None,
         })
@@ -152,19 +154,27 @@ impl FailureReason {
             Self::ValueTooLarge => "the response exceeds the frame size limit: request less data",
             Self::ReplyTooLarge => "the command was applied, but its response exceeds the frame size limit",
             Self::StateNotRestored => "this node needs a leader before it can rebuild its state",
+            Self::NoLeaderInTime => "no leader was found in time",
             Self::Coded(_, message) | Self::Other(message) => message,
+        }
+    }
+
+    /// Describes the reason for a person.
+    pub(crate) fn message(&self) -> Message {
+        match self {
+            Self::Replaced => "replaced by a newer leader".into(),
+            Self::StateNotRestored => "this node has yet to get its state from a leader".into(),
+            Self::NoLeaderInTime => message!["no leader was found in time; check the nodes with ", Advice::Status],
+            Self::Coded(RefusalCode::NoSpace, text) if let Some(shown) = text.strip_prefix(NO_MEMORY) => shown.into(),
+            Self::Coded(_, message) | Self::Other(message) => message.clone(),
+            _ => self.wire_text().into(),
         }
     }
 }
 
 impl fmt::Display for FailureReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Replaced => "replaced by a newer leader",
-            Self::StateNotRestored => "this node has yet to get its state from a leader",
-            Self::Coded(RefusalCode::NoSpace, text) => text.strip_prefix(NO_MEMORY).unwrap_or(text),
-            _ => self.wire_text(),
-        })
+        formatter.write_str(&self.message())
     }
 }
 
@@ -200,6 +210,12 @@ impl From<ChangeRefusal> for FailureReason {
             ChangeRefusal::UnderWay => Self::ChangeInProgress,
             other => other.to_string().into(),
         }
+    }
+}
+
+impl From<Message> for FailureReason {
+    fn from(message: Message) -> Self {
+        Self::Other(message)
     }
 }
 

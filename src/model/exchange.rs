@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::client_outcome::ClientOutcome;
 use super::event::ClusterEvent;
 use super::journal::JournalPart;
+use super::message::Message;
 use super::node_view::ConnectFailure;
 use super::operation::{ClockRate, LinkRule, Links};
 use super::refusal::RefusalCode;
@@ -28,7 +29,7 @@ pub enum ConnectionState {
     /// The last connection attempt failed, and the console will retry.
     Lost {
         /// The sanitized error message.
-        message: String,
+        message: Message,
         /// The kind of failure, or `None` if the node is still starting.
         failure: Option<ConnectFailure>,
         since: Instant,
@@ -172,7 +173,7 @@ pub enum ControlReply {
         code: RefusalCode,
         /// The reason for the refusal and a suggested alternative.
         #[serde(rename = "why")]
-        message: String,
+        message: Message,
     },
     /// One message of a streamed backup.
     Backup(BackupPart),
@@ -205,5 +206,5 @@ pub struct RequestError {
     /// Whether the request was sent, in which case the node may have executed it.
     pub was_sent: bool,
     /// The sanitized error message.
-    pub message: String,
+    pub message: Message,
 }

@@ -111,7 +111,7 @@ impl RunState {
     pub(crate) fn incident(&self) -> Option<Kind> {
         match self {
             Self::Connecting | Self::Starting | Self::Running => None,
-            Self::Unreachable { reason, .. } if reason == Self::NOT_RECORDED => None,
+            Self::Unreachable { reason, .. } if *reason == Self::NOT_RECORDED => None,
             Self::Unreachable { .. } => Some(Kind::Unreachable),
             Self::Crashed { .. } | Self::Stopped => Some(Kind::Down),
             Self::Halted { .. } => Some(Kind::Halted),

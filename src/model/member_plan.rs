@@ -3,8 +3,7 @@
 //! A change that would leave no majority of running voters is refused unless it is forced. So is one
 //! that would make writes depend on a voter that cannot carry them.
 
-use super::refusal::NO_LEADER;
-use super::{ClusterView, MemberOperation, NodeView, RefusalCode, Refused};
+use super::{Advice, ClusterView, MemberOperation, NodeView, RefusalCode, Refused, message};
 use crate::raft::{ChangeRefusal, Configuration, MemberChange, NodeId};
 
 /// The steps and the result of a membership change.
@@ -121,15 +120,14 @@ impl MemberPlan {
         }
         let Some(problem) = self.describe_lost_majority(view) else { return Ok(()) };
         if view.leader().is_none() {
-            return Err(Refused::new(RefusalCode::NoLeader, NO_LEADER));
+            return Err(Refused::no_leader());
         }
         let reason = if self.after.is_majority(|voter| self.runs(view, voter)) {
-            format!("{problem}: repair or replace it first")
+            message!["{problem}: repair or replace it first"]
         } else {
-            format!(
-                "{problem}: restart some first, or use `member force {operation}` if they are running but \
-                 unreachable from this console"
-            )
+            let force = Advice::ConsoleCommand(format!("member force {operation}"));
+            let condition = message!["if they are running but unreachable from ", Advice::ThisProgram];
+            message!["{problem}: restart some first, or use ", force, " ", condition]
         };
         Err(Refused::new(RefusalCode::NotReady, reason))
     }

@@ -67,6 +67,7 @@
 //! once, and a **complaint** is a warning or error in a log, with its repeats.
 
 pub mod address;
+mod advice;
 mod alarm;
 pub mod answer;
 mod cause;
@@ -94,6 +95,7 @@ mod limits;
 pub mod lineage;
 mod log_entry;
 pub mod member_plan;
+mod message;
 mod metrics;
 pub mod narrate;
 pub mod native_report;
@@ -121,6 +123,7 @@ pub(crate) mod timing;
 pub mod topic;
 pub mod values;
 
+pub use advice::{Advice, Setting};
 pub use alarm::{Alarm, AlarmKind};
 pub use answer::{Answer, Observation};
 pub use cause::Cause;
@@ -144,6 +147,8 @@ pub use incident::{Bound, FaultKind, Incident};
 pub use limits::{Bounds, Limits};
 pub use log_entry::{EntryContent, LogEntry};
 pub(crate) use member_plan::MemberPlan;
+pub use message::Message;
+pub(crate) use message::message;
 pub use metrics::{ClockOffset, Dropped, Latency, LinkMeasurements, LogFacts, Metrics, ProbeCounts, ProbeLoss};
 pub(crate) use native_report::HaltCause;
 pub use native_report::{Delays, DiskSpace, NativeReport, NodeEnvironment, PeerTraffic, RunState, Traffic};
@@ -160,7 +165,6 @@ pub use operation::{
 pub(crate) use pace::TICK;
 pub use pod::PodTrouble;
 pub use recent::{LedTerm, RecentActivity, RefusedVote, ReplacedRun};
-pub(crate) use refusal::NO_LEADER;
 pub use refusal::{Lockout, RefusalCode, Refused};
 pub use safety::{RuleView, SafetyRule, SafetyVerdict, SafetyView};
 pub use sent::SentMessage;

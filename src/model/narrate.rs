@@ -6,6 +6,7 @@ use super::answer::Answer;
 use super::client_outcome::ClientOutcome;
 use super::cluster_view::ClusterView;
 use super::event::{ClusterEvent, ClusterEventKind};
+use super::message::Message;
 use super::native_report::RunState;
 use super::pace::TICK;
 use crate::machine::{self, CommandSet};
@@ -212,12 +213,17 @@ pub(crate) fn describe_answer(answer: &Answer) -> String {
 
 /// Formats an operation's result as one line, using `commands` to describe state machine replies.
 pub(crate) fn describe_answer_with(answer: &Answer, commands: &dyn CommandSet) -> String {
+    word_answer(answer, commands, &Message::to_string)
+}
+
+/// The same, with the advice in other words than the command line's.
+pub(crate) fn word_answer(answer: &Answer, commands: &dyn CommandSet, words: &dyn Fn(&Message) -> String) -> String {
     match answer {
         Answer::Done(text) => safe(text),
-        Answer::Client { outcome, node, elapsed } => client_outcome(outcome, *node, *elapsed, commands),
+        Answer::Client { outcome, node, elapsed } => client_outcome(outcome, *node, *elapsed, commands, words),
         Answer::Status(view) => describe_leader(view),
-        Answer::Refused { message, .. } => format!("refused: {}", safe(message)),
-        Answer::TimedOut { message } => format!("timed out: {}", safe(message)),
+        Answer::Refused { message, .. } => format!("refused: {}", safe(&words(message))),
+        Answer::TimedOut { message } => format!("timed out: {}", safe(&words(message))),
     }
 }
 
@@ -256,6 +262,7 @@ fn client_outcome(
     node: Option<NodeId>,
     elapsed: ClusterDuration,
     commands: &dyn CommandSet,
+    words: &dyn Fn(&Message) -> String,
 ) -> String {
     let took = duration(elapsed);
     match outcome {
@@ -271,17 +278,17 @@ fn client_outcome(
             format!("{reply} (read{from}{entry}, after {took})")
         }
         ClientOutcome::NotApplied { reason } | ClientOutcome::ReadFailed { reason } => {
-            format!("not applied: {}", safe(&reason.to_string()))
+            format!("not applied: {}", safe(&words(&reason.message())))
         }
         ClientOutcome::NotLeader { .. } => "not applied: the node is not the leader".into(),
         ClientOutcome::Busy { .. } => "not applied: the node is busy".into(),
-        // The reason's own text is part of the protocol. By now, the node may no longer lead.
+        // By now, the node may no longer lead.
         ClientOutcome::Unknown { reason: super::FailureReason::Unconfirmed } => {
             "outcome unknown to the client: the node logged it as leader, but no majority confirmed it in time"
                 .to_owned()
         }
         ClientOutcome::Unknown { reason } => {
-            format!("outcome unknown, it may still be applied: {}", safe(&reason.to_string()))
+            format!("outcome unknown, it may still be applied: {}", safe(&words(&reason.message())))
         }
         ClientOutcome::SessionExpired => format!("unknown: {SESSION_EXPIRED}"),
     }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::message::Message;
 use super::metrics::{Dropped, LinkMeasurements, LogFacts, Metrics};
 use crate::raft::status::Status;
 use crate::raft::{NodeId, Ticks};
@@ -46,7 +47,7 @@ pub enum RunState {
     Halted {
         /// A description of the error and how to fix it.
         #[serde(rename = "why")]
-        reason: String,
+        reason: Message,
     },
     /// The node does not respond, and may or may not be running.
     Unreachable {
@@ -55,7 +56,7 @@ pub enum RunState {
         since: RealTime,
         /// The most recent connection error.
         #[serde(rename = "why")]
-        reason: String,
+        reason: Message,
     },
     /// The node responds, but does not participate in Raft until it is unsealed.
     Sealed,

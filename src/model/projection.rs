@@ -42,7 +42,7 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
         }),
         Operation::FillDisk(target) | Operation::FailDisk(target) => change(&mut projected, *target, &|node| {
             if node.is_running() {
-                node.run_state = RunState::Halted { reason: String::new() };
+                node.run_state = RunState::Halted { reason: "".into() };
                 node.set_waiting(true);
             }
         }),

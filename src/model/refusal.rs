@@ -7,10 +7,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::client_outcome::{ClientOutcome, FailureReason};
+use super::{Advice, Message, message};
 use crate::raft::TransferError;
-
-/// The message for an operation that fails because there is no leader.
-pub(crate) const NO_LEADER: &str = "there is no leader; use `wait leader` to wait for one";
 
 /// The message for a load on a state machine for which any command could be harmful.
 pub(crate) const UNKNOWN_COMMANDS: &str =
@@ -68,7 +66,7 @@ pub enum RefusalCode {
 pub struct Lockout {
     /// `OtherCluster` or `AccessDenied`.
     pub code: RefusalCode,
-    pub message: String,
+    pub message: Message,
     /// Whether waiting will not help, so that a program should exit.
     pub is_permanent: bool,
 }
@@ -200,7 +198,7 @@ impl fmt::Display for RefusalCode {
 pub struct Refused {
     pub code: RefusalCode,
     /// The reason for the refusal and a suggested alternative.
-    pub message: String,
+    pub message: Message,
 }
 
 impl From<TransferError> for Refused {
@@ -224,12 +222,16 @@ impl From<TransferError> for Refused {
 }
 
 impl Refused {
-    pub(crate) fn new(code: RefusalCode, message: impl Into<String>) -> Self {
+    pub(crate) fn new(code: RefusalCode, message: impl Into<Message>) -> Self {
         Self { code, message: message.into() }
     }
 
+    pub(crate) fn no_leader() -> Self {
+        Self::new(RefusalCode::NoLeader, message!["there is no leader; ", Advice::WaitForLeader])
+    }
+
     /// Creates the error for an unconfirmed operation, which may or may not take effect.
-    pub(crate) fn unknown(message: impl Into<String>) -> Self {
+    pub(crate) fn unknown(message: impl Into<Message>) -> Self {
         Self::new(RefusalCode::TimedOut, message)
     }
 

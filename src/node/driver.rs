@@ -34,7 +34,7 @@ use super::writer::{self, DiskReply, OpenStore, Writer};
 use super::{FrozenState, Node, NodeInput, NodeOutput};
 use crate::machine::StateMachine;
 use crate::machine::sessions::SessionRequest;
-use crate::model::TICK;
+use crate::model::{Message, TICK};
 use crate::raft::{
     Conditions, Epoch, EventKind, Index, LogPosition, NodeId, Options, PeerResources, Raft, Remembered, TICK_US,
     Ticket, TransferError,
@@ -147,7 +147,7 @@ async fn run_node<A: Responder>(
         Ok(writer) => writer,
         Err(error) => {
             return Ended::Halted {
-                message: format!("cannot start the disk thread: {error}; raise the limit on threads or memory"),
+                message: format!("cannot start the disk thread: {error}; raise the limit on threads or memory").into(),
                 reason: HaltReason::Disk,
             };
         }
@@ -629,12 +629,12 @@ impl<A: Responder> Driver<A> {
             ExitReason::Halted(message, reason) => (
                 self.writer.crash(),
                 TraceRecord::Crash { reason: Some(message.clone()) },
-                Ended::Halted { message, reason },
+                Ended::Halted { message: message.into(), reason },
             ),
             ExitReason::DiskHung => {
                 let message = DISK_HUNG.to_owned();
                 let record = TraceRecord::Crash { reason: Some(message.clone()) };
-                (self.writer.crash(), record, Ended::Halted { message, reason: HaltReason::Disk })
+                (self.writer.crash(), record, Ended::Halted { message: message.into(), reason: HaltReason::Disk })
             }
         };
         // Limit the wait if the disk is hung, because the writer thread may be stuck in a system
@@ -680,8 +680,8 @@ impl<A: Responder> Driver<A> {
     /// violation.
     fn publish_final(&mut self, exit: &ExitReason) {
         self.publish_with(match exit {
-            ExitReason::Halted(message, reason) => Some((message.clone(), *reason)),
-            ExitReason::DiskHung => Some((DISK_HUNG.to_owned(), HaltReason::Disk)),
+            ExitReason::Halted(message, reason) => Some((message.as_str().into(), *reason)),
+            ExitReason::DiskHung => Some((DISK_HUNG.into(), HaltReason::Disk)),
             ExitReason::Requested(_) => None,
         });
     }
@@ -690,11 +690,11 @@ impl<A: Responder> Driver<A> {
         self.publish_with(None);
     }
 
-    fn publish_with(&mut self, halt: Option<(String, HaltReason)>) {
+    fn publish_with(&mut self, halt: Option<(Message, HaltReason)>) {
         let now = self.clock.now();
         let mut status = self.node.status();
         if let Some((message, HaltReason::Violation)) = &halt {
-            status.halted.get_or_insert_with(|| message.clone());
+            status.halted.get_or_insert_with(|| message.to_string());
         }
         let made_at = Instant::now();
         let unsynced = self.disk_watch.oldest(made_at);

@@ -1,5 +1,6 @@
 //! The categories of reasons for which a node halts.
 
+use crate::model::{Message, Setting, message};
 use crate::raft::{Index, NodeId};
 use crate::storage::StorageError;
 
@@ -68,11 +69,11 @@ impl HaltReason {
 }
 
 /// Returns the message for a store that cannot be opened, with the flag that corrects the error.
-pub(super) fn open_failure_message(error: &StorageError) -> String {
+pub(super) fn open_failure_message(error: &StorageError) -> Message {
     match error {
-        StorageError::Locked { .. } => format!("{error} with --data-dir"),
-        StorageError::OtherMembers { .. } => format!("{error} with --peers"),
-        _ => error.to_string(),
+        StorageError::Locked { .. } => message!["{error} with ", Setting::DataDir],
+        StorageError::OtherMembers { .. } => message!["{error} with ", Setting::Peers],
+        _ => error.to_string().into(),
     }
 }
 
@@ -124,7 +125,7 @@ mod tests {
             (no_space, [false, true]),
             (denied, [false, false]),
         ] {
-            let state = RunState::Halted { reason: error.to_string() };
+            let state = RunState::Halted { reason: error.to_string().into() };
             assert_eq!(causes.map(|cause| state.has_halted_for(cause)), expected, "{error}");
         }
     }

@@ -13,8 +13,8 @@ use super::meters::{Histograms, LogFacts, Metrics};
 use super::resources::Sizes;
 use super::{ClientOutcome, FrozenState, NodeInput};
 use crate::machine::sessions::SessionRequest;
-use crate::model::DataSample;
 use crate::model::request::Nudge;
+use crate::model::{DataSample, Message};
 use crate::raft::{Entry, Event, Index, MemberChange, NodeId, Status, Ticket, TransferError};
 use crate::transport::alarm::Problem;
 use crate::util::time::ClusterTime;
@@ -62,7 +62,7 @@ pub enum Ended {
     /// The node stopped because of a failure.
     Halted {
         /// A message that gives the cause of the halt and its remedy.
-        message: String,
+        message: Message,
         /// The category of the failure, which determines the exit code.
         reason: HaltReason,
     },
@@ -93,7 +93,7 @@ pub(crate) struct Report {
     /// The real time at which this report was created.
     pub made_at: Instant,
     /// The message and reason of the halt, if this is the last report of a halted node.
-    pub halt: Option<(String, HaltReason)>,
+    pub halt: Option<(Message, HaltReason)>,
 }
 
 /// Controls a running node.

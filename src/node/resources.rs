@@ -3,6 +3,7 @@
 use super::{ClientOutcome, FailureReason, Node};
 use crate::machine;
 use crate::machine::sessions::{SessionRequest, Stamp};
+use crate::model::message;
 use crate::raft::{
     Conditions, Lack, MemoryStatus, MemoryUse, NodeId, PeerResources, Room, Shortage, SpaceStatus, TICK_US,
 };
@@ -92,7 +93,7 @@ impl Node {
         // Unless a program says otherwise, every command counts as adding data.
         let FailureReason::Coded(code, text) = reason else { return reason };
         let ways_out = "raise the memory limit, or let deletions pass with `CommandSet::adds_data`";
-        FailureReason::Coded(code, format!("{text}; {ways_out}").into())
+        FailureReason::Coded(code, message![text, "; {ways_out}"])
     }
 
     pub(super) fn adds_data_in_session(&self, request: &SessionRequest) -> bool {

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::driver::{Ended, HaltReason, MachineFactory, Stop};
 use super::writer::DiskReply;
 use crate::machine::ReplicatedState;
+use crate::model::{Advice, Message, message};
 use crate::raft::{MemoryUse, Options, Recovered, Remembered, SnapshotMeta};
 use crate::storage::{Loaded, Snapshots, StorageError};
 use crate::util::text::absolute_shell_path;
@@ -98,19 +99,25 @@ impl Starting<'_> {
     }
 
     /// Adds to the description of a damaged store what its operator can do.
-    fn with_way_out(&self, problem: String, is_alone: bool) -> String {
-        let Some(data_dir) = self.data_dir else { return problem };
-        let recover = format!(
-            "run `raft-tui recover --data-dir {} --as-only-member`, which leaves this directory unchanged",
-            absolute_shell_path(data_dir)
-        );
+    fn with_way_out(&self, problem: String, is_alone: bool) -> Message {
+        let Some(data_dir) = self.data_dir else { return problem.into() };
+        let recover = Advice::Recover { data_dir: absolute_shell_path(data_dir) };
+        let recover = message![recover, ", which leaves this directory unchanged"];
         if is_alone {
-            return format!("{problem}. To get the data back, {recover}. If that finds too little, restore a backup");
+            return message![
+                "{problem}. To get the data back, ",
+                recover,
+                ". If that finds too little, restore a backup"
+            ];
         }
-        format!(
+
+        message![
             "{problem}. If a majority of the voters still has its data, start this node with a new id and a new \
-             directory, and run `member replace`. Otherwise stop all nodes and {recover}"
-        )
+             directory, and ",
+            Advice::ReplaceMember,
+            ". Otherwise stop all nodes and ",
+            recover
+        ]
     }
 }
 

@@ -8,11 +8,14 @@
 use bytes::Bytes;
 
 use super::{ClientOutcome, FailureReason};
+use crate::model::{Advice, message};
 use crate::raft::{COMMAND_BYTES_MAX, Index, LogPosition, Outcome, Ticket};
 use crate::util::mutants::mutant;
 use crate::util::queue_map::QueueMap;
 
-const STALLED: &str = "the node's state machine is too far behind; run `why` for details";
+fn stalled() -> FailureReason {
+    message!["the node's state machine is too far behind; ", Advice::AskWhy, " for details"].into()
+}
 
 type ReplyFn<'a> = &'a mut dyn FnMut(Ticket, ClientOutcome);
 
@@ -168,7 +171,7 @@ impl WaitingClients {
                     let reason = match appended {
                         Some(position) => {
                             self.commands.remove((position.index, position.term));
-                            if is_stalled { STALLED.into() } else { FailureReason::Unconfirmed }
+                            if is_stalled { stalled() } else { FailureReason::Unconfirmed }
                         }
                         None => "no response in time".into(),
                     };
@@ -178,7 +181,7 @@ impl WaitingClients {
                         ClientOutcome::NotApplied { reason }
                     )
                 }
-                RequestState::Query(_) if is_stalled => ClientOutcome::ReadFailed { reason: STALLED.into() },
+                RequestState::Query(_) if is_stalled => ClientOutcome::ReadFailed { reason: stalled() },
                 RequestState::Query(_) => {
                     ClientOutcome::ReadFailed { reason: "no majority confirmed the leader in time".into() }
                 }

@@ -393,7 +393,7 @@ fn peer(line: &ReadLine) -> Option<NodeId> {
 }
 
 fn no_data(since_us: u64) -> RunState {
-    RunState::Unreachable { since: RealTime::from_micros(since_us), reason: RunState::NOT_RECORDED.to_owned() }
+    RunState::Unreachable { since: RealTime::from_micros(since_us), reason: RunState::NOT_RECORDED.to_owned().into() }
 }
 
 impl TracedNode {
@@ -480,10 +480,8 @@ impl TracedNode {
                 return Some(TraceEvent::Note("was removed".to_owned()));
             }
             "unreachable" => {
-                self.run_state = RunState::Unreachable {
-                    since: RealTime::from_micros(real_us),
-                    reason: "its peers lost it".to_owned(),
-                };
+                self.run_state =
+                    RunState::Unreachable { since: RealTime::from_micros(real_us), reason: "its peers lost it".into() };
                 self.report = NodeReport::default();
                 self.log = None;
                 return Some(TraceEvent::Ended(self.run_state.clone()));
@@ -523,7 +521,7 @@ impl TracedNode {
             "crash" | "stop" => {
                 self.run_state = match &line.why {
                     _ if ev == "stop" => RunState::Stopped,
-                    Some(reason) => RunState::Halted { reason: reason.clone() },
+                    Some(reason) => RunState::Halted { reason: reason.clone().into() },
                     None => RunState::Crashed { at: RealTime::from_micros(real_us) },
                 };
                 return Some(TraceEvent::Ended(self.run_state.clone()));

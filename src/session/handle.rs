@@ -155,7 +155,7 @@ impl Session {
     pub(crate) async fn obstacle_to_return(&self, node: NodeId, timeout: Duration) -> Option<String> {
         let handle = self.clients.as_ref()?.node(node)?;
         match handle.send_with_timeout(ControlRequest::CheckReturn, None, timeout).await {
-            Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message }) => Some(message),
+            Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message }) => Some(message.into()),
             _ => None,
         }
     }
@@ -276,7 +276,7 @@ impl Session {
                     return ClusterError::AccessDenied { reason };
                 }
                 Some(Lockout { message: reason, is_permanent: true, .. }) => {
-                    return ClusterError::UncertainCluster { reason };
+                    return ClusterError::UncertainCluster { reason: reason.into() };
                 }
                 _ => {}
             }

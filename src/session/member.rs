@@ -268,7 +268,7 @@ pub(crate) fn done() -> Box<dyn ReplyFuture> {
 
 /// Returns a reply that refuses the request as unsupported.
 pub(crate) fn unsupported(reason: &str) -> Box<dyn ReplyFuture> {
-    reply_with(ready(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message: reason.to_owned() })))
+    reply_with(ready(Ok(ControlReply::Refused { code: RefusalCode::Unsupported, message: reason.into() })))
 }
 
 impl dyn NodeHandle {

@@ -20,6 +20,7 @@ mod tests;
 
 use std::path::PathBuf;
 
+use crate::model::{Advice, Message, Setting, message};
 use crate::node::driver::HaltReason;
 use crate::storage::StorageError;
 use analysis::NoService;
@@ -52,28 +53,26 @@ impl Guard {
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// The requested number of nodes is out of range.
-    #[error("a cluster cannot have {nodes} nodes here; --nodes takes 1 to {max}")]
+    #[error("{}", self.message())]
     InvalidNodeCount { nodes: u64, max: u64 },
     /// The data directory contains a cluster with a different number of nodes.
-    #[error("{path} contains a cluster of {found} nodes, not {wanted}: use --nodes {found}, or another --data-dir")]
+    #[error("{}", self.message())]
     NodeCountMismatch { path: PathBuf, found: u64, wanted: u64 },
     /// The endpoints belong to more than one cluster.
-    #[error(
-        "the endpoints belong to different clusters ({one} and {other}): name the nodes of one cluster; `status` shows the difference"
-    )]
+    #[error("{}", self.message())]
     SeveralClusters { one: String, other: String },
     #[error("{reason}")]
     UncertainCluster { reason: String },
     /// Another process is using the data directory.
-    #[error("{path} is in use by another raft-tui; stop it, or choose another --data-dir")]
+    #[error("{}", self.message())]
     Locked { path: PathBuf },
     #[error("the nodes in {path} are still running; {commands}")]
     StillRunning { path: PathBuf, commands: String },
     /// The data directory contains files, but no cluster.
-    #[error("{path} is not empty and does not contain a cluster; choose an empty or new directory with --data-dir")]
+    #[error("{}", self.message())]
     NotAClusterDir { path: PathBuf },
     /// The data directory is world-writable.
-    #[error("anyone can write to {path}: chmod 700 it, or choose another --data-dir")]
+    #[error("{}", self.message())]
     WorldWritable { path: PathBuf },
     /// The data directory was written in a newer format than this release supports.
     #[error("{path} has format {found}, this raft-tui reads up to {supported}; use the newer release that wrote it")]
@@ -90,7 +89,7 @@ pub enum ClusterError {
     #[error(transparent)]
     Stores(#[from] StorageError),
     /// In-memory storage was requested for nodes that run as separate processes.
-    #[error("node processes must keep their logs on disk: omit --memory")]
+    #[error("{}", self.message())]
     MemoryProcesses,
     /// The servers of an external engine respond, but none reports a Raft state.
     #[error("no Raft state can be read at {reason}")]
@@ -101,19 +100,20 @@ pub enum ClusterError {
         outage: Option<Box<NoService>>,
     },
     /// No node responds at any of the addresses.
-    #[error("no node is reachable at {reason}")]
+    #[error("{}", self.message())]
     Unreachable {
         /// The connection error for each address.
-        reason: String,
+        reason: Message,
+        silence: Silence,
     },
     /// The nodes that respond have no room for another connection.
-    #[error("refused by {reason}")]
-    Full { reason: String },
+    #[error("{}", self.message())]
+    Full { reason: Message },
     /// All nodes rejected the console's connection.
-    #[error("access denied: {reason}")]
+    #[error("{}", self.message())]
     AccessDenied {
         /// The reason that each node gave for the rejection.
-        reason: String,
+        reason: Message,
     },
     /// The data directory or its lock file cannot be created.
     #[error("creating {path}: {source}")]
@@ -127,4 +127,61 @@ pub enum ClusterError {
         #[source]
         source: std::io::Error,
     },
+}
+
+/// What is known about addresses at which no node is reachable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Silence {
+    /// They may be wrong.
+    Unexplained,
+    /// A cluster belongs there.
+    Outage,
+    /// A server runs there, but TLS or the credentials fail.
+    ServerResponds,
+}
+
+impl ClusterError {
+    pub(crate) fn message(&self) -> Message {
+        use Setting::{DataDir, Memory, Nodes};
+        match self {
+            Self::InvalidNodeCount { nodes, max } => {
+                message!["a cluster cannot have {nodes} nodes here; ", Nodes(None), " takes 1 to {max}"]
+            }
+            Self::NodeCountMismatch { path, found, wanted } => message![
+                path,
+                " contains a cluster of {found} nodes, not {wanted}: use ",
+                Nodes(Some(*found)),
+                ", or another ",
+                DataDir
+            ],
+            Self::SeveralClusters { one, other } => message![
+                "the endpoints belong to different clusters ({one} and {other}): name the nodes of one cluster; ",
+                Advice::Status,
+                " shows the difference"
+            ],
+            Self::Locked { path } => {
+                message![path, " is in use by another raft-tui; stop it, or choose another ", DataDir]
+            }
+            Self::NotAClusterDir { path } => message![
+                path,
+                " is not empty and does not contain a cluster; choose an empty or new directory with ",
+                DataDir
+            ],
+            Self::WorldWritable { path } => {
+                message!["anyone can write to ", path, ": chmod 700 it, or choose another ", DataDir]
+            }
+            Self::MemoryProcesses => message!["node processes must keep their logs on disk: omit ", Memory],
+            Self::Unreachable { reason, .. } => message!["no node is reachable at ", reason],
+            Self::Full { reason } => message!["refused by ", reason],
+            Self::AccessDenied { reason } => message!["access denied: ", reason],
+            Self::UncertainCluster { .. }
+            | Self::StillRunning { .. }
+            | Self::NewerFormat { .. }
+            | Self::Unreadable { .. }
+            | Self::Stores(_)
+            | Self::NoRaftState { .. }
+            | Self::Create { .. }
+            | Self::Io { .. } => self.to_string().into(),
+        }
+    }
 }

@@ -1,6 +1,7 @@
 //! Problems that a node reports while it keeps running. Code must branch on an alarm's kind, never
 //! on its text.
 
+use crate::model::Message;
 pub use crate::model::{AlarmKind, Cause};
 use crate::raft::NodeId;
 
@@ -11,17 +12,17 @@ pub(crate) struct Problem {
     /// The peer that has the problem; `None` if the reporting node has it.
     pub about: Option<NodeId>,
     /// A message that describes the problem and its remedy.
-    pub text: String,
+    pub text: Message,
 }
 
 impl Problem {
     /// Creates an alarm about the reporting node itself.
-    pub(crate) const fn local(kind: AlarmKind, text: String) -> Self {
-        Self { kind, about: None, text }
+    pub(crate) fn local(kind: AlarmKind, text: impl Into<Message>) -> Self {
+        Self { kind, about: None, text: text.into() }
     }
 
     /// Creates an alarm about a peer of the reporting node.
-    pub(crate) const fn about_peer(kind: AlarmKind, peer: NodeId, text: String) -> Self {
-        Self { kind, about: Some(peer), text }
+    pub(crate) fn about_peer(kind: AlarmKind, peer: NodeId, text: impl Into<Message>) -> Self {
+        Self { kind, about: Some(peer), text: text.into() }
     }
 }

@@ -13,11 +13,12 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::prelude::{GeneralName, X509Certificate, X509Version};
 use x509_parser::public_key::PublicKey;
 
+use crate::model::{Message, Setting, message};
 use crate::util::text::{sanitize_str, utc};
 
 /// Checks for defects that make a certificate unusable, such as an unsupported key type. Returns a
 /// description to print after the certificate's file name.
-pub(super) fn defect(der: &[u8]) -> Option<&'static str> {
+pub(super) fn defect(der: &[u8]) -> Option<Message> {
     let (_, certificate) = parse_x509_certificate(der).ok()?;
     let key = certificate.public_key();
     let curve = key.algorithm.parameters.as_ref().and_then(|parameters| parameters.as_oid().ok());
@@ -26,10 +27,16 @@ pub(super) fn defect(der: &[u8]) -> Option<&'static str> {
     let has_unsupported_size =
         matches!(key.parsed(), Ok(PublicKey::RSA(key)) if !(2_040..=4_096).contains(&key.key_size()));
     let usage = certificate.extended_key_usage().ok().flatten().map(|usage| usage.value);
-    Some(if certificate.version() != X509Version::V3 {
+    let defect = if certificate.version() != X509Version::V3 {
         "is not an X.509 version 3 certificate; issue it with a subjectAltName, such as DNS:n1.raft-tui for node 1"
     } else if certificate.is_ca() {
-        "is the certificate of a CA; pass it as --tls-ca, and a certificate that it signed as --tls-cert"
+        let (ca, own) = (Setting::NodeCa, Setting::NodeCertificate);
+        return Some(message![
+            "is the certificate of a CA; pass it as ",
+            ca,
+            ", and a certificate that it signed as ",
+            own
+        ]);
     } else if has_unsupported_curve || has_unsupported_size {
         "has an unsupported key type; use ECDSA P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits"
     } else if usage.is_some_and(|usage| !usage.client_auth) {
@@ -38,7 +45,8 @@ pub(super) fn defect(der: &[u8]) -> Option<&'static str> {
         "does not allow server authentication; issue it with extendedKeyUsage = serverAuth, clientAuth"
     } else {
         return None;
-    })
+    };
+    Some(defect.into())
 }
 
 /// Formats the DNS names of a certificate for an error message. Returns "none" if there are none.

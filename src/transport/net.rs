@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::resolve::resolve;
+use crate::model::{Message, Setting, message};
 
 /// If a host has several addresses, how long to wait for one before also trying the next (RFC
 /// 8305).
@@ -165,11 +166,12 @@ impl Listener for BoundListener {
     }
 }
 
-/// Suggests how to fix a listen address that could not be bound.
-pub(crate) fn bind_advice(error: &io::Error) -> &'static str {
-    match error.kind() {
+/// Says why the address in a setting could not be bound, and how to fix it.
+pub(crate) fn cannot_listen(address: &str, error: &io::Error, setting: Setting) -> Message {
+    let advice = match error.kind() {
         io::ErrorKind::AddrInUse => "choose a free port",
         io::ErrorKind::PermissionDenied => "choose port 1024 or higher",
         _ => "choose an address of this machine",
-    }
+    };
+    message!["listening on {address}: {error}; {advice} with ", setting]
 }

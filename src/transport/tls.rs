@@ -27,6 +27,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::certificate::{self, Expiry};
 use super::net::Wire;
+use crate::model::{Message, Setting, message};
 use crate::raft::NodeId;
 use crate::util::input;
 use crate::util::secrets::{self, SecretFileError};
@@ -84,8 +85,8 @@ pub enum TlsError {
         reason: String,
     },
     /// The certificate has a defect that makes it unusable for any node.
-    #[error("{cert} {reason}")]
-    Defective { cert: PathBuf, reason: &'static str },
+    #[error("{}", self.message())]
+    Defective { cert: PathBuf, reason: Message },
     /// The certificate belongs to another node.
     #[error(
         "{cert} is not the certificate of {node}: it needs the subjectAltName DNS:{node}.{DOMAIN}, but \
@@ -134,33 +135,46 @@ pub(crate) fn is_plaintext_peer(error: &io::Error) -> bool {
     matches!(error, Some(rustls::Error::InvalidMessage(_)))
 }
 
+impl TlsError {
+    pub(crate) fn message(&self) -> Message {
+        match self {
+            Self::Defective { cert, reason } => message![cert, " ", reason],
+            without_advice => without_advice.to_string().into(),
+        }
+    }
+}
+
 /// Why a certificate was not trusted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum CertificateRejection {
     /// This side rejected the peer's certificate. The text gives the problem and its remedy.
-    Theirs(&'static str),
+    Theirs(Message),
     /// The peer rejected this side's certificate. The text gives the problem and its remedy.
     Ours(&'static str),
 }
 
+fn describe_invalid(reason: &CertificateError, ca: Setting) -> Message {
+    match reason {
+        CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it there".into(),
+        CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+            "is not valid yet: check the clocks of both machines".into()
+        }
+        CertificateError::UnknownIssuer | CertificateError::BadSignature => {
+            message!["is not signed by a CA trusted here: check ", ca, " here, and the certificate there"]
+        }
+        CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
+            "lacks a key usage: issue it with extendedKeyUsage = serverAuth, clientAuth".into()
+        }
+        _ => "is not valid: issue a new one for that node".into(),
+    }
+}
+
 impl CertificateRejection {
     /// Returns the certificate problem that caused `error`, or `None` if the error has another
-    /// cause.
-    pub(crate) fn from_error(error: &io::Error) -> Option<Self> {
+    /// cause. `ca` is the setting that has this side's trusted CAs.
+    pub(crate) fn from_error(error: &io::Error, ca: Setting) -> Option<Self> {
         match error.get_ref()?.downcast_ref::<rustls::Error>()? {
-            rustls::Error::InvalidCertificate(reason) => Some(Self::Theirs(match reason {
-                CertificateError::Expired | CertificateError::ExpiredContext { .. } => "has expired: renew it there",
-                CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
-                    "is not valid yet: check the clocks of both machines"
-                }
-                CertificateError::UnknownIssuer | CertificateError::BadSignature => {
-                    "is not signed by a CA trusted here: check --tls-ca here, and the certificate there"
-                }
-                CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-                    "lacks a key usage: issue it with extendedKeyUsage = serverAuth, clientAuth"
-                }
-                _ => "is not valid: issue a new one for that node",
-            })),
+            rustls::Error::InvalidCertificate(reason) => Some(Self::Theirs(describe_invalid(reason, ca))),
             rustls::Error::AlertReceived(alert) => match alert {
                 AlertDescription::CertificateExpired => Some(Self::Ours("it has expired: renew it")),
                 AlertDescription::UnknownCA | AlertDescription::DecryptError => {

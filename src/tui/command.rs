@@ -4,7 +4,9 @@
 
 use std::borrow::Cow;
 
+use super::advice::for_dashboard;
 use super::elements::Tone;
+use super::state::State;
 use crate::diagnosis;
 use crate::model::grammar::Grammar;
 use crate::model::{
@@ -99,7 +101,7 @@ pub(crate) fn stopped_nodes_suffix(view: &ClusterView) -> String {
 }
 
 /// Returns the sanitized message and the tone for an answer.
-pub(crate) fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
+pub(crate) fn answer(state: &State, answer: &Answer) -> (String, Tone) {
     let tone = match answer {
         Answer::Done(_) | Answer::Status(_) => Tone::Info,
         Answer::Client { .. } if answer.is_ok() => Tone::Good,
@@ -108,7 +110,10 @@ pub(crate) fn answer(grammar: Grammar, answer: &Answer) -> (String, Tone) {
     };
     let text = match answer {
         Answer::Status(view) => diagnosis::summary(view),
-        answer => narrate::describe_answer_with(answer, grammar.commands()),
+        answer => {
+            let commands = state.session.grammar().commands();
+            narrate::word_answer(answer, commands, &|message| for_dashboard(state, message))
+        }
     };
     (safe(&text), tone)
 }

@@ -9,6 +9,7 @@
 //! it.
 
 pub mod action;
+mod advice;
 pub mod animation;
 mod app;
 pub mod attachment;

@@ -13,7 +13,7 @@ use crate::diagnosis;
 use crate::diagnosis::report::forecast::ForecastDocument;
 use crate::model::Limits;
 use crate::model::grammar::{self, GrammarError};
-use crate::model::{ClusterView, NO_LEADER, Operation};
+use crate::model::{ClusterView, Operation, Refused};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 
@@ -65,7 +65,7 @@ pub(crate) async fn run(
     let operation = arguments.parse(&view)?;
     let Some(forecast) = diagnosis::forecast(&view, &operation) else {
         if view.leader().is_none() {
-            writeln!(err, "{NO_LEADER}")?;
+            writeln!(err, "{}", Refused::no_leader())?;
             return Ok(Exit::Unreachable);
         }
         writeln!(err, "the operation has no effect or would be refused")?;

@@ -243,8 +243,8 @@ pub(crate) fn time(text: &str) -> Result<Duration, values::ValueError> {
 /// with the right exit code.
 pub(crate) fn arming_error(refused: Refused) -> anyhow::Error {
     match refused.code {
-        RefusalCode::Unreachable => UnreachableError(refused.message).into(),
-        _ => NotAllowed(refused.message).into(),
+        RefusalCode::Unreachable => UnreachableError(refused.message.into()).into(),
+        _ => NotAllowed(refused.message.into()).into(),
     }
 }
 

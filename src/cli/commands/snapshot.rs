@@ -247,7 +247,7 @@ pub(crate) async fn save(
         }
         BackupError::File(error) => ClusterError::Stores(error).into(),
         BackupError::Refused(refused) => match refused.code {
-            RefusalCode::AccessDenied => anyhow::Error::from(NotAllowed(refused.message)),
+            RefusalCode::AccessDenied => anyhow::Error::from(NotAllowed(refused.message.into())),
             _ => UnreachableError(format!("no backup was taken: {}", refused.message)).into(),
         },
     })?;

@@ -134,7 +134,7 @@ pub async fn submit(
     let timeout = arguments.endpoints.timeout_or_default();
     let response = session.write(operation, arguments.arm.as_deref(), timeout).await;
     if let Ok(Answer::Refused { code: RefusalCode::AccessDenied, message }) = response {
-        return Err(NotAllowed(message).into());
+        return Err(NotAllowed(message.into()).into());
     }
     let options = PrintOptions { output: arguments.output.output, form: ValueForm::Notation, is_read: false };
     print_outcome(&OperationOutcome::from_result(response, session.commands), session.commands, options, out, err)

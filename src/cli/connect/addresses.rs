@@ -8,6 +8,7 @@ use crate::cli::errors::with_causes;
 use crate::cli::parse::list_parts;
 use crate::engine::{ENGINES, EngineDescriptor, Scheme};
 use crate::session::ClusterError;
+use crate::session::Silence;
 use crate::transport::address::{self, Purpose};
 use crate::util::url::Url;
 
@@ -218,8 +219,11 @@ pub(in crate::cli) fn with_hint(error: anyhow::Error, hint: &str) -> anyhow::Err
 pub(in crate::cli) fn explain_failure(error: anyhow::Error, endpoints: &[String]) -> anyhow::Error {
     let is_denied = matches!(error.downcast_ref(), Some(ClusterError::AccessDenied { .. }));
     let is_full = matches!(error.downcast_ref(), Some(ClusterError::Full { .. }));
-    let is_outage = with_causes(&error).contains(crate::engine::attach::OUTAGE_ADVICE);
-    if is_full || is_outage || (!is_denied && Exit::from_error(&error) != Exit::Unreachable) {
+    let silence = match error.downcast_ref() {
+        Some(ClusterError::Unreachable { silence, .. }) => *silence,
+        _ => Silence::Unexplained,
+    };
+    if is_full || silence == Silence::Outage || (!is_denied && Exit::from_error(&error) != Exit::Unreachable) {
         return error;
     }
     let hints = match parse_endpoints(endpoints) {
@@ -231,7 +235,7 @@ pub(in crate::cli) fn explain_failure(error: anyhow::Error, endpoints: &[String]
         },
         Ok(None) => match endpoints.iter().find_map(|endpoint| suggest_by_port(endpoint)) {
             Some(hint) => vec![hint],
-            None if is_denied || with_causes(&error).contains(crate::engine::attach::SERVER_RESPONDS) => Vec::new(),
+            None if is_denied || silence == Silence::ServerResponds => Vec::new(),
             None => vec![format!("Other engines need a scheme, as in {}://HOST:PORT", ENGINES[0].scheme)],
         },
     };

@@ -145,7 +145,7 @@ impl Evidence<'_> {
             matches!(node.failure(), Some(ConnectFailure::Timeout | ConnectFailure::NoAnswer | ConnectFailure::Other));
         let reason = match &node.run_state {
             RunState::Unreachable { reason, .. } if !is_timeout || node.native.is_none() => reason.clone(),
-            _ => "it has stopped reporting".to_owned(),
+            _ => "it has stopped reporting".into(),
         };
         if self.is_vouched_for(node) {
             let text = format!("this console cannot reach {}, but its peers do: {reason}", node.id);

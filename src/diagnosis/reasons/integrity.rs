@@ -87,7 +87,7 @@ impl Evidence<'_> {
             self.view.nodes.iter().map(|node| node.id).filter(|node| self.has_diverged(*node)).collect();
         let replacement = |node| {
             let step = self.procedure(Repair::Fix(Cause::MissingData), node);
-            step.map_or_else(|| "replace it with a new member".to_owned(), |step| step.text)
+            step.map_or_else(|| "replace it with a new member".to_owned(), |step| step.text.into())
         };
         let text = match (&diverged[..], &absent[..]) {
             ([], []) => "remove no member until you know which data is right. If all differ, restore every member \

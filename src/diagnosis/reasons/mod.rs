@@ -85,7 +85,7 @@ impl Evidence<'_> {
 
     fn explain_view_lost(&self) -> Reason {
         if let Some(lockout) = &self.view.session.lockout {
-            return Reason::NoReports { cause: Some(lockout.message.clone()) };
+            return Reason::NoReports { cause: Some(lockout.message.to_string()) };
         }
         if let Some((_, cause)) = super::route_failure(self.view) {
             return Reason::NoReports { cause: Some(cause.to_owned()) };
@@ -96,7 +96,9 @@ impl Evidence<'_> {
         };
         let mut all = self.view.nodes.iter().map(reason);
         let first = all.next().flatten();
-        Reason::NoReports { cause: first.filter(|first| all.all(|reason| reason.as_ref() == Some(first))) }
+        Reason::NoReports {
+            cause: first.filter(|first| all.all(|reason| reason.as_ref() == Some(first))).map(String::from),
+        }
     }
 
     /// Builds the diagnosis for a cluster that accepts writes, listing any unhealthy nodes.
@@ -187,7 +189,7 @@ impl Evidence<'_> {
             None => Some(self.presence_problem(member).or_else(|| self.exclusion_problem(node))?),
         };
         if let (None, RunState::Unreachable { reason: cause, .. }) = (&problem, &member.run_state) {
-            return Some(Reason::UnreachableFromConsole { node, cause: Some(cause.clone()) });
+            return Some(Reason::UnreachableFromConsole { node, cause: Some(cause.to_string()) });
         }
         let problem = problem.or_else(|| apply_lag(member));
         let mut problems = problem.map_or_else(|| self.broken_links(Some(node)), |problem| vec![(node, problem)]);

@@ -3,49 +3,51 @@
 //! Commands come from the engine's [`Procedure`](crate::model::Procedure)s. They are shown, and
 //! never run.
 
-use std::fmt::Write as _;
-
 use super::integrity::SPLIT_STEP;
 use super::reason::{NodeProblem, Reason};
 use crate::diagnosis::evidence::{Evidence, is_lost_by_peers};
 use crate::diagnosis::maintenance::is_nearly_full;
 use crate::model::narrate::safe;
-use crate::model::steps;
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, ElectionRules, Figure, NodeView, Repair, RunState};
+use crate::model::{Message, message, steps};
 use crate::raft::{NodeId, format_node_ids};
 
 /// Advice for the operator. `text` and `command` are sanitized for display.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
-    pub text: String,
+    pub text: Message,
     /// The command to run first, in this console or in a shell. A last resort is only in `text`.
     pub command: Option<String>,
 }
 
 impl NextStep {
     pub(crate) fn new(text: impl AsRef<str>) -> Self {
-        Self { text: safe(text.as_ref()), command: None }
+        Self { text: safe(text.as_ref()).into(), command: None }
     }
 
     /// Puts `words` before the text.
     pub(crate) fn after(self, words: &str) -> Self {
-        Self { text: safe(words) + &self.text, ..self }
+        Self { text: message![safe(words), self.text], ..self }
     }
 
     /// Adds a step that discards data or a member, and the condition for taking it.
     fn only_if(self, condition: &str, last_resort: Option<Self>) -> Self {
         let Some(last_resort) = last_resort else { return self };
-        Self { text: format!("{self}. Only if {condition}, {last_resort}"), ..self }
+        Self { text: message![self.message(), ". Only if {condition}, ", last_resort.message()], ..self }
+    }
+
+    /// Returns the text, followed by the command unless it is already there.
+    pub(crate) fn message(&self) -> Message {
+        match &self.command {
+            Some(command) if !self.text.contains(command) => message![&self.text, ": `{command}`"],
+            _ => self.text.clone(),
+        }
     }
 }
 
 impl std::fmt::Display for NextStep {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.text)?;
-        match &self.command {
-            Some(command) if !self.text.contains(command) => write!(f, ": `{command}`"),
-            _ => Ok(()),
-        }
+        f.write_str(&self.message())
     }
 }
 
@@ -242,13 +244,13 @@ impl Evidence<'_> {
             let others = format_node_ids(others.map(|(id, _)| id));
             let names_all = matches!(problem, NodeProblem::Excluded { kind: AlarmKind::Meeting { .. }, .. });
             if !others.is_empty() && !names_all {
-                let _ = write!(step.text, " (and likewise {others})");
+                step.text.push(format!(" (and likewise {others})"));
             }
             joined = Some(match joined {
                 Some(first) if first.command.is_some() => {
-                    NextStep { text: format!("{step}. Also {}", first.text), ..first }
+                    NextStep { text: message![step.message(), ". Also ", first.text], ..first }
                 }
-                Some(first) => NextStep { text: format!("{}. Also {}", first.text, step.text), ..step },
+                Some(first) => NextStep { text: message![first.text, ". Also ", step.text], ..step },
                 None => step,
             });
         }
@@ -318,7 +320,7 @@ impl Evidence<'_> {
             return if others.is_empty() {
                 step
             } else {
-                NextStep { text: format!("{} (and likewise {others})", step.text), ..step }
+                NextStep { text: message![step.text, " (and likewise {others})"], ..step }
             };
         }
         let nodes = format_node_ids(&absent);
@@ -556,7 +558,7 @@ impl Evidence<'_> {
         if self.has_peer_contact(member) {
             return step.after("its peers still hear from it, so compare its open files with their limit. Otherwise ");
         }
-        NextStep { text: format!("{step}. If its log has stopped too, it is frozen: restart it"), ..step }
+        NextStep { text: message![step.message(), ". If its log has stopped too, it is frozen: restart it"], ..step }
     }
 
     pub(crate) fn slow_machine_step(&self, node: NodeId) -> NextStep {

@@ -3,7 +3,7 @@
 
 use super::next_step::{NextStep, address};
 use crate::diagnosis::evidence::Evidence;
-use crate::model::{Repair, steps};
+use crate::model::{Advice, Message, Repair, message, steps};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::text::{is_safe, safe, shell_word};
 
@@ -65,13 +65,19 @@ impl Evidence<'_> {
             parts.push(fill(part, if is_command { &arguments } else { &values })?);
         }
         let command = procedure.command.as_deref().and_then(|command| fill(command, &arguments));
-        Some(NextStep { text: parts.join("`"), command })
+        Some(NextStep { text: parts.join("`").into(), command })
     }
 
     /// Returns the step for a cause that was not observed. `servers` are names or addresses.
     pub(crate) fn logs_step(&self, servers: impl std::fmt::Display) -> NextStep {
-        let step = self.fill_procedure(Repair::ReadLogs, vec![("{node}", Some(servers.to_string()))]);
-        step.unwrap_or_else(|| NextStep::new(format!("look for the cause in what {servers} logged")))
+        let servers = servers.to_string();
+        if let Some(step) = self.fill_procedure(Repair::ReadLogs, vec![("{node}", Some(servers.clone()))]) {
+            return step;
+        }
+
+        let member = self.view.nodes.iter().map(|node| node.id).find(|id| id.to_string() == servers);
+        let logs = Advice::Logs { servers: safe(&servers), member };
+        NextStep { text: message!["look for the cause in ", logs], command: None }
     }
 
     /// Like [`Self::logs_step`], for a fault that the leader may have logged instead of the member.
@@ -89,7 +95,7 @@ impl Evidence<'_> {
     /// logs show it, so every such step goes through here.
     pub(crate) fn or_logs(&self, step: &NextStep, servers: impl std::fmt::Display) -> NextStep {
         let logs = self.logs_step(servers);
-        let text = format!("{step}. If that does not help, {}", logs.text);
+        let text = message![step.message(), ". If that does not help, ", logs.text];
         NextStep { text, command: step.command.clone().or(logs.command) }
     }
 
@@ -98,7 +104,8 @@ impl Evidence<'_> {
             return step;
         }
         let logs = self.logs_step(server);
-        NextStep { text: step.text.replace(steps::LOGS, &logs.text), command: step.command.or(logs.command) }
+        let text = Message::join(step.text.split(steps::LOGS).map(Message::from), logs.text);
+        NextStep { text, command: step.command.or(logs.command) }
     }
 }
 

@@ -36,7 +36,7 @@ impl FindingDocument {
             resource: finding.resource.map(Resource::name),
             text: finding.to_string(),
             evidence: finding.evidence.clone(),
-            next_step: finding.next_step.text.clone(),
+            next_step: finding.next_step.text.to_string(),
             command: finding.remedy_line().or_else(|| finding.next_step.command.clone()),
         }
     }

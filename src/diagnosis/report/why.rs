@@ -86,7 +86,7 @@ impl WhyDocument {
         // An operation of this console takes the place of the advice.
         let (next_step, command) = match (diagnosis.fix(), step) {
             (Some(fix), _) => (None, Some(safe(&grammar::print(fix)))),
-            (None, Some(step)) => (Some(step.text), step.command),
+            (None, Some(step)) => (Some(step.text.into()), step.command),
             (None, None) => (None, None),
         };
         let is_ours = next_step.is_none() || command.as_ref().is_some_and(|line| grammar::parse(line).is_ok());
@@ -138,7 +138,7 @@ impl WhyDocument {
     }
 
     fn step(&self) -> Option<NextStep> {
-        Some(NextStep { text: self.next_step.clone()?, command: self.command.clone() })
+        Some(NextStep { text: self.next_step.clone()?.into(), command: self.command.clone() })
     }
 
     /// Formats the text and the remedy.

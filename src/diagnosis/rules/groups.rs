@@ -7,7 +7,7 @@ use crate::diagnosis::kind::{Kind, Trait};
 use crate::diagnosis::reasons::next_step::{NextStep, pod_step};
 use crate::diagnosis::reasons::procedures::argument;
 use crate::diagnosis::reasons::reason::NodeProblem;
-use crate::model::{ClusterView, Repair};
+use crate::model::{ClusterView, Repair, message};
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::text::safe;
 
@@ -56,7 +56,7 @@ pub(in crate::diagnosis) fn add_transfers(findings: &mut [Finding], list: &Group
         {
             let step = &finding.next_step;
             let command = step.command.clone().or_else(|| transfer.command.clone());
-            finding.next_step = NextStep { text: format!("{step}. {transfer}"), command };
+            finding.next_step = NextStep { text: message![step.message(), ". ", transfer.message()], command };
         }
     }
 }

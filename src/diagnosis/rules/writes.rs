@@ -95,7 +95,7 @@ fn finding(of: &Evidence<'_>, kind: Kind, text: &str, reason: &Reason) -> Findin
 pub(super) fn lockout(evidence: &Evidence<'_>) -> Option<Finding> {
     let lockout = evidence.view.session.lockout.as_ref()?;
     let kind = if lockout.code == crate::model::RefusalCode::OtherCluster { Kind::OtherCluster } else { Kind::NoData };
-    let finding = Finding::new(kind, Subject::Cluster, lockout.message.clone(), evidence.lockout_step()?);
+    let finding = Finding::new(kind, Subject::Cluster, lockout.message.as_str(), evidence.lockout_step()?);
     Some(finding.with_severity(Severity::Unknown))
 }
 

@@ -255,7 +255,7 @@ fn member_that_refuses_the_console_and_is_silent_to_its_leader_counts_as_down() 
         // n3 leads five nodes.
         let mut view = crate::support::views::attached();
         for node in &mut view.nodes[..2] {
-            node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: String::new() };
+            node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "".into() };
             node.connection.as_mut().unwrap().failure = Some(failure);
         }
         for follower in view.nodes[2].followers.iter_mut().flatten().filter(|it| it.id <= NodeId(2)) {

@@ -20,7 +20,7 @@ fn parse(line: &str) -> Operation {
 
 fn refusal(view: &ClusterView, line: &str) -> Option<String> {
     let Operation::Members(change) = parse(line) else { panic!("`{line}` is no membership change") };
-    MemberPlan::of(view, &change).err().map(|refused| refused.message)
+    MemberPlan::of(view, &change).err().map(|refused| refused.message.into())
 }
 
 fn loses_quorum(view: &ClusterView, line: &str) -> bool {

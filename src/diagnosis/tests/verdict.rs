@@ -58,7 +58,7 @@ fn write_status_is_unknown_when_console_is_disconnected() {
     }
     assert_eq!(verdict(&view), Verdict::Unknown { silence: Some(Duration::from_micros(8_000_001)) });
     for node in &mut view.nodes {
-        node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: String::from("no route to host") };
+        node.run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "no route to host".into() };
     }
     assert_eq!(
         (verdict(&view), count_up(&view)),
@@ -70,8 +70,7 @@ fn write_status_is_unknown_when_console_is_disconnected() {
 #[test]
 fn leader_unreachable_only_from_console_counts_as_up() {
     let mut view = attached();
-    view.nodes[2].run_state =
-        RunState::Unreachable { since: RealTime::ZERO, reason: String::from("connection refused") };
+    view.nodes[2].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "connection refused".into() };
     view.nodes[2].connection.as_mut().expect("the node should have connection details").age =
         Some(Duration::from_mins(1));
     assert!(matches!(verdict(&view), Verdict::Ok { per_second: None, .. }), "{:?}", verdict(&view));
@@ -163,9 +162,9 @@ fn any_view(seed: u64) -> ClusterView {
             node.run_state = match rng.below(5) {
                 0 => RunState::Crashed { at: RealTime::from_micros(1) },
                 1 => RunState::Paused,
-                2 => RunState::Halted { reason: String::from("its disk failed") },
+                2 => RunState::Halted { reason: "its disk failed".into() },
                 3 => RunState::Starting,
-                _ => RunState::Unreachable { since: RealTime::from_micros(1), reason: String::from("refused") },
+                _ => RunState::Unreachable { since: RealTime::from_micros(1), reason: "refused".into() },
             };
         }
         if node.native.is_some() {

@@ -101,8 +101,12 @@ impl NodeHandle for RoutedMember {
             match cause {
                 None => snapshot.connection.clone_from(&reported),
                 Some(Some(DialError { failure, message })) => {
-                    snapshot.connection =
-                        ConnectionState::Lost { message, failure: Some(failure), since, refused: false };
+                    snapshot.connection = ConnectionState::Lost {
+                        message: message.into(),
+                        failure: Some(failure),
+                        since,
+                        refused: false,
+                    };
                 }
                 Some(None) => {}
             }

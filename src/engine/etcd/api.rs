@@ -34,7 +34,7 @@ impl From<SourceError> for RequestError {
             error.failure,
             ConnectFailure::Refused | ConnectFailure::Timeout | ConnectFailure::Denied | ConnectFailure::Route
         );
-        Self { was_sent: !is_unsent, message: safe(&error.message) }
+        Self { was_sent: !is_unsent, message: safe(&error.message).into() }
     }
 }
 
@@ -44,7 +44,7 @@ impl From<GrpcStatus> for RequestError {
         // exceeded" can be returned for a write that was applied.
         let is_refused = matches!(status.code, INVALID_ARGUMENT | PERMISSION_DENIED | UNAUTHENTICATED)
             || status.message == "raft proposal dropped";
-        Self { was_sent: !is_refused, message: safe(&status.message) }
+        Self { was_sent: !is_refused, message: safe(&status.message).into() }
     }
 }
 

@@ -312,7 +312,7 @@ impl InProcessCluster {
                 service.emit_store_notes();
             }
             let ended = ended.await.unwrap_or_else(|panic| Ended::Halted {
-                message: format!("the node's task failed: {panic}"),
+                message: format!("the node's task failed: {panic}").into(),
                 reason: HaltReason::Violation,
             });
             let _ = exit_sender.send((id, start, ended));

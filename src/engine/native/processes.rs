@@ -140,7 +140,8 @@ async fn rejoin(spec: ProcessSpec) -> Result<(Session, Guard, AttachHint), Clust
     let data_dir = data_dir.ok_or(ClusterError::MemoryProcesses)?;
     let path = data_dir.path.clone();
     let token_file = kept::token_file(&path);
-    let tokens = Tokens::read(&token_file).map_err(|error| ClusterError::AccessDenied { reason: error.to_string() })?;
+    let tokens =
+        Tokens::read(&token_file).map_err(|error| ClusterError::AccessDenied { reason: error.to_string().into() })?;
     let attach_spec = AttachSpec {
         mask_values: Some(false),
         access: Access::Chaos,
@@ -449,8 +450,8 @@ impl ProcessCluster {
         let is_intentional = process.is_halt_expected || was_removed;
         process.ended = Some(match (process.killed_at_us, halt_reason) {
             (Some(at_us), _) => RunState::Crashed { at: RealTime::from_micros(at_us) },
-            (None, Some(_)) if !stderr.is_empty() => RunState::Halted { reason: stderr },
-            (None, Some(_)) => RunState::Halted { reason: description.clone() },
+            (None, Some(_)) if !stderr.is_empty() => RunState::Halted { reason: stderr.into() },
+            (None, Some(_)) => RunState::Halted { reason: description.clone().into() },
             (None, None) => RunState::Crashed { at: RealTime::from_micros(now_us) },
         });
         if process.killed_at_us.is_none() && !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
@@ -467,7 +468,7 @@ impl ProcessCluster {
 
     fn record_spawn_error(&mut self, node: NodeId, error: &ClusterError) {
         if let Some(process) = self.processes.get_mut(&node) {
-            process.ended = Some(RunState::Halted { reason: error.to_string() });
+            process.ended = Some(RunState::Halted { reason: error.to_string().into() });
         }
     }
 

@@ -48,7 +48,7 @@ const ATTEMPTS: usize = 8;
 const COMMANDS: &str = "on NATS, SET, DELETE, CAS and GET work only in a cluster started with --engine nats";
 
 fn failed(was_sent: bool, reason: impl std::fmt::Display) -> RequestError {
-    RequestError { was_sent, message: safe(&reason.to_string()) }
+    RequestError { was_sent, message: safe(&reason.to_string()).into() }
 }
 
 fn error_of(reply: &Value) -> Option<(u64, &str)> {
@@ -234,7 +234,7 @@ impl Api {
         reply_with(async {
             match moved.await {
                 Err(RequestError { was_sent: false, message: reason }) => {
-                    Ok(ControlReply::Refused { code: RefusalCode::NotReady, message: reason })
+                    Ok(ControlReply::Refused { code: RefusalCode::NotReady, message: reason.into() })
                 }
                 moved => moved.map(ControlReply::Done),
             }

@@ -375,7 +375,8 @@ impl NodeHandle for Polled {
             (Contact::Lost(SourceError { failure, message: reason, .. }), _) => {
                 let since = if let ConnectionState::Lost { since, .. } = snapshot.connection { since } else { now };
                 let refused = failure.is_rejection();
-                snapshot.connection = ConnectionState::Lost { message: reason, failure: Some(failure), since, refused };
+                snapshot.connection =
+                    ConnectionState::Lost { message: reason.into(), failure: Some(failure), since, refused };
             }
             // Keep the previous state until the in-flight calls have completed.
             (Contact::Connecting | Contact::Live { .. }, _) => {}

@@ -48,7 +48,7 @@ pub(crate) fn view(
         let connection = Some(ConnectionInfo { failure, indirect, ..ConnectionInfo::default() });
         view.nodes.push(NodeView {
             connection,
-            ..NodeView::new(id, RunState::Unreachable { since: RealTime::ZERO, reason: message }, None)
+            ..NodeView::new(id, RunState::Unreachable { since: RealTime::ZERO, reason: message.into() }, None)
         });
     }
     let mut labels: BTreeMap<_, _> = members.iter().filter_map(|member| directory.label(&member.id)).collect();

@@ -31,7 +31,7 @@ impl Relay {
         match self.change(|leases| leases.activate(self.session, "console", fault, 0)) {
             Ok(_) => done(),
             Err(error) => {
-                reply_with(ready(Ok(ControlReply::Refused { code: error.code(), message: error.to_string() })))
+                reply_with(ready(Ok(ControlReply::Refused { code: error.code(), message: error.to_string().into() })))
             }
         }
     }

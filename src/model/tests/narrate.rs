@@ -327,7 +327,7 @@ fn event_messages_are_sanitized() {
         ClusterEventKind::Note { node: N1, note: nasty.clone() },
         ClusterEventKind::Faults { message: nasty.clone() },
         ClusterEventKind::Clock { message: nasty.clone() },
-        ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { reason: nasty.clone() } },
+        ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { reason: nasty.clone().into() } },
         ClusterEventKind::Node {
             node: N1,
             event: Event { term: Term(1), cause: Cause::Tick, kind: EventKind::Violated { evidence: nasty.clone() } },

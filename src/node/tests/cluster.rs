@@ -117,7 +117,7 @@ impl Host {
     }
 
     pub(super) fn alarm(&self, kind: &AlarmKind) -> Option<String> {
-        self.node.alarms().into_iter().find(|alarm| alarm.kind == *kind).map(|alarm| alarm.text)
+        self.node.alarms().into_iter().find(|alarm| alarm.kind == *kind).map(|alarm| alarm.text.into())
     }
 
     /// Executes an output that concerns only this host, and returns its result.

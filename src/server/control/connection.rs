@@ -32,6 +32,7 @@ use crate::model::node_view::ConnectFailure;
 use crate::model::operation::Access;
 use crate::model::provenance::Provenance;
 use crate::model::refusal::RefusalCode;
+use crate::model::{Message, Setting, message};
 use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
 use crate::transport::net::{RECONNECT_INTERVAL, Wire};
@@ -122,23 +123,25 @@ struct Established {
 /// The reason why a connection failed or was lost.
 struct ConnectError {
     /// A message that is safe to display.
-    text: String,
+    text: Message,
+    /// Whether the node is only opening its store, which is no failure.
+    is_starting: bool,
     /// Whether the node rejected this console permanently, so that retrying will not help.
     refused: bool,
     failure: ConnectFailure,
 }
 
 impl ConnectError {
-    fn lost(text: impl Into<String>) -> Self {
-        Self { text: text.into(), refused: false, failure: ConnectFailure::Other }
+    fn lost(text: impl Into<Message>) -> Self {
+        Self { text: text.into(), is_starting: false, refused: false, failure: ConnectFailure::Other }
     }
 
     fn with_failure(self, failure: ConnectFailure) -> Self {
         Self { failure, ..self }
     }
 
-    fn refused(text: impl Into<String>) -> Self {
-        Self { text: text.into(), refused: true, failure: ConnectFailure::Denied }
+    fn refused(text: impl Into<Message>) -> Self {
+        Self { text: text.into(), is_starting: false, refused: true, failure: ConnectFailure::Denied }
     }
 }
 
@@ -146,17 +149,17 @@ impl From<FrameError> for ConnectError {
     fn from(error: FrameError) -> Self {
         let mut text = match &error {
             FrameError::Wire(error) if error.kind() == std::io::ErrorKind::InvalidData => {
-                format!("this is not the control port of a node ({error})")
+                message!["this is not the control port of a node ({error})"]
             }
             // A process that exits does not end its TLS sessions first.
             FrameError::Wire(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => {
-                "it closed the connection".to_owned()
+                "it closed the connection".into()
             }
-            FrameError::Tls => "it uses TLS: pass the cluster's CA with --tls-ca".to_owned(),
-            FrameError::NoTls => "it does not use TLS: omit --tls-ca".to_owned(),
-            error => error.to_string(),
+            FrameError::Tls => message!["it uses TLS: pass the cluster's CA with ", Setting::ClientCa],
+            FrameError::NoTls => message!["it does not use TLS: omit ", Setting::ClientCa],
+            error => error.to_string().into(),
         };
-        validate::sanitize(&mut text, 200);
+        text.clean_with(|text| validate::sanitize(text, 200));
         let is_tls = matches!(error, FrameError::Tls | FrameError::NoTls);
         Self::lost(text).with_failure(if is_tls { ConnectFailure::Tls } else { ConnectFailure::Other })
     }
@@ -218,8 +221,8 @@ impl ConnectionTask {
                 }
             };
             // `Ok` means that all client handles have been dropped.
-            let Err(ConnectError { text: why, refused, failure }) = result else { return };
-            let failure = (why != Rejection::Starting.to_string()).then_some(failure);
+            let Err(ConnectError { text: why, is_starting, refused, failure }) = result else { return };
+            let failure = if is_starting { None } else { Some(failure) };
             tracing::debug!(address = ?self.spec.address, %why, "a node is not there");
             let is_repeated =
                 matches!(&self.snapshot.borrow().connection, ConnectionState::Lost { message, .. } if *message == why);
@@ -313,20 +316,21 @@ impl ConnectionTask {
         let (wire, certified) = match self.round_trip(tls.connect(wire)).await? {
             Ok(connected) => connected,
             Err(error) => {
-                let Some(CertificateRejection::Theirs(why)) = CertificateRejection::from_error(&error) else {
+                let Some(CertificateRejection::Theirs(why)) =
+                    CertificateRejection::from_error(&error, Setting::ClientCa)
+                else {
                     return Err(FrameError::from(error).into());
                 };
                 // The CA may have been rotated since startup, so reload it for the next attempt.
                 let _ = tokio::task::spawn_blocking(move || tls.reload_roots()).await;
-                return Err(ConnectError::lost(format!("its certificate {why}")).with_failure(ConnectFailure::Tls));
+                return Err(ConnectError::lost(message!["its certificate ", why]).with_failure(ConnectFailure::Tls));
             }
         };
         let connection = self.handshake(frames(wire, HELLO_BYTES_MAX)).await?;
         let node = connection.welcome.node;
         if !certified.is(node) {
-            return Err(ConnectError::lost(format!(
-                "it claims to be {node}, but has no certificate for it: check its --tls-cert"
-            )));
+            let problem = format!("it claims to be {node}, but has no certificate for it");
+            return Err(ConnectError::lost(message!["{problem}: check ", Setting::NodeCertificate, " there"]));
         }
         Ok(connection)
     }
@@ -389,7 +393,11 @@ impl ConnectionTask {
         let hmac = token.as_ref().map_or_default(|token| proof(token, &claim));
         if hmac.is_empty() && proof_wanted {
             let chaos = if self.access == Access::Chaos { "; faults also need a node with --enable-chaos" } else { "" };
-            return Err(ConnectError::refused(format!("it requires a token: pass yours with --token-file{chaos}")));
+            return Err(ConnectError::refused(message![
+                "it requires a token: pass yours with ",
+                Setting::TokenFile,
+                chaos
+            ]));
         }
         writer.feed(&Proof { hmac }).await?;
         writer.feed(&if self.is_client() { Purpose::Client } else { Purpose::Console }).await?;
@@ -429,13 +437,13 @@ impl ConnectionTask {
         }
         let failure = match refusal {
             Rejection::NotAConsole | Rejection::Version | Rejection::NotAllowed | Rejection::OtherUser { .. } => {
-                return ConnectError::refused(refusal.to_string());
+                return ConnectError::refused(refusal.message());
             }
             // The other rejections are not permanent: a retry, or a lower access level, may succeed.
             Rejection::Full | Rejection::TooManyClients { .. } | Rejection::TooFewFiles { .. } => ConnectFailure::FULL,
             Rejection::ChaosDisabled | Rejection::Starting => ConnectFailure::Other,
         };
-        ConnectError::lost(refusal.to_string()).with_failure(failure)
+        ConnectError { is_starting: refusal == Rejection::Starting, failure, ..ConnectError::lost(refusal.message()) }
     }
 
     /// Exchanges messages with the node until the connection is lost. Returns `Ok` if all client
@@ -612,7 +620,7 @@ impl ConnectionTask {
                     let _ = pending
                         .outgoing
                         .reply_tx
-                        .send(Ok(ControlReply::Refused { code: RefusalCode::OutOfBounds, message }));
+                        .send(Ok(ControlReply::Refused { code: RefusalCode::OutOfBounds, message: message.into() }));
                 }
                 Ok(())
             }

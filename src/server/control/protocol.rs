@@ -29,7 +29,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::model::LogEntry;
 use crate::model::cluster_view::LinkState;
 use crate::model::event::ClusterEvent;
 pub use crate::model::exchange::{BackupPart, ControlReply, Fault, FaultView, Member, Precondition, SubscriptionLevel};
@@ -40,6 +39,7 @@ pub use crate::model::operation::ReadLevel;
 use crate::model::provenance::Provenance;
 pub use crate::model::request::ControlRequest;
 use crate::model::sent::SentMessage;
+use crate::model::{LogEntry, Message, Setting, message};
 use crate::raft::status::Status;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::alarm::{AlarmKind, Problem};
@@ -104,7 +104,7 @@ pub enum Rejection {
     #[error("no protocol version in common: use the same raft-tui release as the node")]
     Version,
     /// The token is unknown, or does not grant the requested access.
-    #[error("the token is unknown, was revoked, or does not allow that access; pass another one with --token-file")]
+    #[error("{}", self.message())]
     NotAllowed,
     /// Fault injection is disabled for the cluster or for this node.
     #[error(
@@ -123,11 +123,25 @@ pub enum Rejection {
         "it has reached its limit of {limit} clients, because it may open only {files} files; close some clients, or raise the node's `ulimit -n`"
     )]
     TooFewFiles { limit: usize, files: u64 },
-    #[error(
-        "it has no tokens, so it admits only its own user and root: run this with `sudo -u '#{own_user}'`, or give \
-         the node and this command a --token-file"
-    )]
+    #[error("{}", self.message())]
     OtherUser { own_user: u32 },
+}
+
+impl Rejection {
+    pub(super) fn message(self) -> Message {
+        match self {
+            Self::NotAllowed => message![
+                "the token is unknown, was revoked, or does not allow that access; pass another one with ",
+                Setting::TokenFile
+            ],
+            Self::OtherUser { own_user } => message![
+                "it has no tokens, so it admits only its own user and root: run this with `sudo -u '#{own_user}'`, or \
+                 give the node and this command a ",
+                Setting::TokenFile
+            ],
+            without_advice => without_advice.to_string().into(),
+        }
+    }
 }
 
 /// Proof that a console knows a token: an HMAC-SHA256 of both nonces, the session ID and the access
@@ -296,7 +310,7 @@ pub struct NodeState {
 impl NodeState {
     pub(crate) fn add_alarm(&mut self, Problem { kind, about, text }: Problem) {
         let kind = Bytes::from(crate::util::codec::encode(&kind).unwrap_or_default());
-        self.alarms.push(AlarmText { node: self.id, text });
+        self.alarms.push(AlarmText { node: self.id, text: text.into() });
         self.alarm_kinds.push((kind, about.unwrap_or(self.id)));
     }
 

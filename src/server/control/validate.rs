@@ -116,7 +116,7 @@ fn own_report(own: &mut NativeReport) -> Result<(), ListTooLong> {
 
 fn run_state(state: &mut RunState) {
     match state {
-        RunState::Halted { reason } | RunState::Unreachable { reason, .. } => sanitize_message(reason),
+        RunState::Halted { reason } | RunState::Unreachable { reason, .. } => reason.clean_with(sanitize_message),
         RunState::Connecting
         | RunState::Starting
         | RunState::Running
@@ -159,14 +159,15 @@ fn event_kind(what: &mut ClusterEventKind) {
 /// later, when it is formatted for display.
 pub(crate) fn reply(reply: &mut ControlReply) {
     match reply {
-        ControlReply::Done(text) | ControlReply::Refused { message: text, .. } => sanitize_message(text),
+        ControlReply::Done(text) => sanitize_message(text),
+        ControlReply::Refused { message, .. } => message.clean_with(sanitize_message),
         ControlReply::Client(
             ClientOutcome::NotApplied { reason }
             | ClientOutcome::Unknown { reason }
             | ClientOutcome::ReadFailed { reason },
         ) => {
             if let FailureReason::Other(message) | FailureReason::Coded(_, message) = reason {
-                sanitize_message(message.to_mut());
+                message.clean_with(sanitize_message);
             }
         }
         ControlReply::Client(

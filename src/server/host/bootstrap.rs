@@ -14,6 +14,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::{HostError, permissions, preflight};
+use crate::model::{Setting, message};
 use crate::raft::{Configuration, NodeId};
 use crate::server::NodeConfig;
 use crate::transport::cluster_id;
@@ -81,10 +82,9 @@ async fn fetch_cluster_id(net: &dyn Net, tls: Option<&Tls>, config: &NodeConfig)
 
         if clusters.len() > 1 {
             let sides: Vec<_> = clusters.values().map(|addresses| addresses.join(", ")).collect();
-            return Err(HostError::Members(format!(
-                "different clusters answer at {}: list only members of the one to join in --join or --peers",
-                sides.join(" and at ")
-            )));
+            let sides = sides.join(" and at ");
+            let advice = message!["list only members of the one to join in ", Setting::Join, " or ", Setting::Peers];
+            return Err(HostError::Members(message!["different clusters answer at {sides}: ", advice]));
         }
         if let Some((cluster, addresses)) = clusters.first_key_value() {
             return check_cluster(config, *cluster, addresses[0]);
@@ -105,7 +105,7 @@ fn check_cluster(config: &NodeConfig, cluster: u128, address: &str) -> Result<u1
     }
     if !cluster_id::has_name(cluster, &config.cluster) {
         let reason = format!("the node at {address} does not belong to cluster {}", config.cluster);
-        return Err(HostError::Members(format!("{reason}: check --join and --cluster")));
+        return Err(HostError::Members(message!["{reason}: check ", Setting::Join, " and ", Setting::Cluster]));
     }
     Ok(cluster)
 }
@@ -122,8 +122,11 @@ async fn check_first_start(
     cluster: u128,
 ) -> Result<(), HostError> {
     let listener = net.listen(&config.listen).await;
-    let listener =
-        listener.map_err(|source| HostError::Listen { address: config.listen.clone(), flag: "--listen", source })?;
+    let listener = listener.map_err(|source| HostError::Listen {
+        address: config.listen.clone(),
+        setting: Setting::Listen,
+        source,
+    })?;
     let deadline = Instant::now() + listen_for_members();
     let evidence = Mutex::new(FirstStart::new(&config.cluster, cluster, config.peers.keys().copied().collect()));
     let queries = async {

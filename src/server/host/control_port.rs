@@ -7,6 +7,7 @@ use tokio::sync::mpsc;
 
 use super::service::{HostedNode, HostedNodeSpec};
 use super::{HostError, MonitoringConfig, preflight};
+use crate::model::Setting;
 use crate::model::policy::ChaosFlags;
 use crate::raft::Options;
 use crate::server::control::audit::{Audit, AuditQueue};
@@ -101,7 +102,7 @@ impl ControlPort {
         let server = ControlServer::start(net, config.control.clone(), server).await;
         let server = server.map_err(|source| HostError::Listen {
             address: config.control.clone(),
-            flag: "--control",
+            setting: Setting::Control,
             source,
         })?;
         Ok(Self { node, server, crashes, audit_queue, token_file, monitoring })

@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::service::HostedNode;
 use super::{ControlPort, Credentials, HaltReason, HostError, MonitoringConfig, close_services};
 use super::{disk_space, lease_promise, preflight};
-use crate::model::RunState;
+use crate::model::{Message, RunState};
 use crate::raft::Configuration;
 use crate::server::NodeConfig;
 use crate::server::control::audit::AuditWriter;
@@ -83,7 +83,7 @@ pub(super) async fn crash(node: &HostedNode, server: &ControlServer) {
 }
 
 /// Keeps a node down that an injected disk fault has halted. Returns only if the node has to exit instead.
-pub(super) async fn wait_after_halt(node: &HostedNode, server: &ControlServer, reason: &str) {
+pub(super) async fn wait_after_halt(node: &HostedNode, server: &ControlServer, reason: &Message) {
     if node.process().is_none_or(|process| process.belongs_to_console()) {
         return;
     }
@@ -91,7 +91,7 @@ pub(super) async fn wait_after_halt(node: &HostedNode, server: &ControlServer, r
         return tracing::warn!("the node exits after an injected fault: {refused}");
     }
     tracing::error!(node = %node.spec.id, why = %reason, "the node halted");
-    let run_state = RunState::Halted { reason: reason.to_owned() };
+    let run_state = RunState::Halted { reason: reason.clone() };
     node.journal_run_state(run_state.clone());
     server.state().hold_after_halt();
     let error = replace_process(node, server, run_state).await;
@@ -126,7 +126,7 @@ impl CrashedHost {
     pub(crate) async fn start(config: &NodeConfig, handover: Handover) -> Result<Self, HostError> {
         let path = &config.data_dir;
         let lock = lock_directory(path).map_err(|error| HostError::Halted {
-            message: error.to_string(),
+            message: error.to_string().into(),
             reason: HaltReason::from_storage_error(&error),
         })?;
         let identity = preflight::identity(path).ok_or_else(|| HostError::NotBootstrapped { path: path.clone() })?;

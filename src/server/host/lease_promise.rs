@@ -83,6 +83,7 @@ pub(super) fn read_promised_ms(data_dir: &Path) -> Result<u64, HostError> {
     };
     previous.map_err(|error| HostError::DataDir {
         path,
-        reason: format!("cannot be read ({error}): wait for the previous election timeout to pass, then delete it"),
+        reason: format!("cannot be read ({error}): wait for the previous election timeout to pass, then delete it")
+            .into(),
     })
 }

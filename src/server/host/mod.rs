@@ -280,7 +280,7 @@ async fn wait_until_open(
 
 fn into_ended(ended: Result<Ended, tokio::task::JoinError>) -> Ended {
     ended.unwrap_or_else(|panic| Ended::Halted {
-        message: format!("the node's task failed: {panic}"),
+        message: format!("the node's task failed: {panic}").into(),
         reason: HaltReason::Violation,
     })
 }
@@ -312,7 +312,7 @@ impl Host {
 
     /// Returns the node's alarms about its own configuration, as messages for the operator.
     pub(crate) fn warnings(&self) -> Vec<String> {
-        self.node.local_alarms().map(|problem| problem.text).collect()
+        self.node.local_alarms().map(|problem| problem.text.into()).collect()
     }
 
     /// Returns instructions for adding this node to its cluster, if it does not know any members
@@ -454,7 +454,7 @@ async fn close_services(server: ControlServer, audit_writer: AuditWriter, events
 async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &Ended) {
     let Ended::Halted { message: why, reason } = ended else { return peers.detach() };
     let id = node.spec.id;
-    let is_violation = node.violation().is_some_and(|evidence| evidence == *why);
+    let is_violation = node.violation().is_some_and(|evidence| *evidence == **why);
     if is_violation {
         preflight::record_violation(data_dir, why);
     }

@@ -9,6 +9,7 @@ use std::{fs, io};
 use rustix::fs::Access;
 
 use super::HostError;
+use crate::model::{Setting, message};
 use crate::server::control::audit;
 use crate::util::text::absolute_shell_path;
 
@@ -46,17 +47,18 @@ fn check_entry(data_dir: &Path, path: &Path) -> Result<(), HostError> {
         ),
         _ => "check its permissions and attributes".to_owned(),
     };
-    Err(HostError::DataDir { path: path.to_owned(), reason: format!("cannot be written: {error}; {advice}") })
+    Err(HostError::DataDir { path: path.to_owned(), reason: format!("cannot be written: {error}; {advice}").into() })
 }
 
 /// Explains why the missing directory `data_dir` cannot be created.
 pub(super) fn cannot_create(data_dir: &Path, error: &io::Error) -> HostError {
+    let choose_another = message!["choose another ", Setting::DataDir];
     let advice = match error.kind() {
-        io::ErrorKind::ReadOnlyFilesystem => format!("create it first, and {READ_ONLY}"),
-        io::ErrorKind::PermissionDenied => format!("create it for user {}, or choose another --data-dir", user_id()),
-        _ => "choose another --data-dir".to_owned(),
+        io::ErrorKind::ReadOnlyFilesystem => message!["create it first, and {READ_ONLY}"],
+        io::ErrorKind::PermissionDenied => message![format!("create it for user {}, or ", user_id()), choose_another],
+        _ => choose_another,
     };
-    HostError::DataDir { path: data_dir.to_owned(), reason: format!("cannot be created: {error}; {advice}") }
+    HostError::DataDir { path: data_dir.to_owned(), reason: message!["cannot be created: {error}; ", advice] }
 }
 
 /// Explains why the node cannot even tell whether `data_dir` exists.
@@ -69,7 +71,7 @@ pub(super) fn cannot_reach(data_dir: &Path, error: &io::Error) -> HostError {
             user_id()
         );
     }
-    HostError::DataDir { path: data_dir.to_owned(), reason }
+    HostError::DataDir { path: data_dir.to_owned(), reason: reason.into() }
 }
 
 fn user_id() -> u32 {

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::{fs, io};
 
 use super::{HostError, external_store, permissions};
-use crate::model::Pace;
+use crate::model::{Advice, Message, Pace, Setting, message};
 use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, NodeId, Options, Ticks};
 use crate::server::NodeConfig;
@@ -79,10 +79,13 @@ pub(super) fn common_settings(config: &NodeConfig, options: &Options, machine: &
 /// its data can show, so the directory must be checked first.
 fn check_listed(config: &NodeConfig) -> Result<(), HostError> {
     if !config.peers.is_empty() && !config.peers.contains_key(&config.id) {
-        return Err(HostError::Members(format!(
-            "--peers does not include {}: list all members, including this node, as 1=host:port,2=…",
-            config.id
-        )));
+        let id = config.id;
+        let problem = message![Setting::Peers, " does not include {id}"];
+        return Err(HostError::Members(message![
+            problem,
+            ": list all members, including this node",
+            Advice::PeersExample
+        ]));
     }
     Ok(())
 }
@@ -90,17 +93,17 @@ fn check_listed(config: &NodeConfig) -> Result<(), HostError> {
 /// Checks the settings that are wrong whatever the data directory holds.
 pub(super) fn check_settings(config: &NodeConfig) -> Result<(), HostError> {
     if config.listen == config.control && !config.listen.ends_with(":0") {
-        return Err(HostError::Members(format!(
-            "peers and consoles cannot both use {}: use another port with --control",
-            config.listen
-        )));
+        let address = &config.listen;
+        let message =
+            message!["peers and consoles cannot both use {address}: use another port with ", Setting::Control];
+        return Err(HostError::Members(message));
     }
     check_member_count(config.peers.len())
 }
 
 pub(super) fn check_member_count(count: usize) -> Result<(), HostError> {
     if count > MEMBERS_MAX {
-        return Err(HostError::Members(format!("too many members ({count}): the limit is {MEMBERS_MAX}")));
+        return Err(HostError::Members(format!("too many members ({count}): the limit is {MEMBERS_MAX}").into()));
     }
     Ok(())
 }
@@ -152,7 +155,7 @@ fn check_not_halted(data_dir: &Path) -> Result<(), HostError> {
         sanitize_str(evidence.trim()),
         Blocker::Halted.command(data_dir)
     );
-    Err(HostError::Halted { message, reason: HaltReason::Violation })
+    Err(HostError::Halted { message: message.into(), reason: HaltReason::Violation })
 }
 
 /// Inspects the data directory without modifying it, and returns the node's cluster ID and initial
@@ -165,7 +168,7 @@ pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Conf
         permissions::check_writable(path)?;
     }
     if let Ok(message) = fs::read_to_string(path.join(REMOVED)) {
-        return Err(HostError::Halted { message: sanitize_str(&message), reason: HaltReason::Removed });
+        return Err(HostError::Halted { message: sanitize_str(&message).into(), reason: HaltReason::Removed });
     }
     check_not_halted(path)?;
     let is_external = path.join(external_store::FILE).exists();
@@ -173,7 +176,7 @@ pub(super) fn resolve_cluster(config: &NodeConfig) -> Result<(Option<u128>, Conf
     if is_other_kind {
         return Err(dir_error(
             path,
-            "was created with another kind of storage: use the same one, or join as a new node".into(),
+            "was created with another kind of storage: use the same one, or join as a new node",
         ));
     }
     if let Some(record) = identity(path) {
@@ -225,7 +228,10 @@ fn check_not_nested(path: &Path) -> Result<(), HostError> {
     let parent = durable::parent(path);
     if is_empty_data_dir(path) && identity(parent).is_some() {
         let parent = parent.display();
-        return Err(dir_error(path, format!("is empty, but {parent} holds a node's data: set --data-dir to {parent}")));
+        return Err(dir_error(
+            path,
+            message!["is empty, but {parent} holds a node's data: set ", Setting::DataDir, " to {parent}"],
+        ));
     }
     Ok(())
 }
@@ -254,27 +260,33 @@ pub(crate) fn check(config: &NodeConfig) -> Result<(), HostError> {
     if let Some(address) = metrics {
         check_monitoring(address, insecure, config.tls.is_some())?;
         if !address.ends_with(":0") && (address == config.listen || address == config.control) {
-            return Err(HostError::Members(format!("{address} is used twice: choose another port with --metrics")));
+            return Err(HostError::Members(message![
+                "{address} is used twice: choose another port with ",
+                Setting::Metrics
+            ]));
         }
     }
-    for (flag, address) in
-        [("--listen", Some(&*config.listen)), ("--control", Some(&*config.control)), ("--metrics", metrics)]
-    {
+    for (setting, address) in [
+        (Setting::Listen, Some(&*config.listen)),
+        (Setting::Control, Some(&*config.control)),
+        (Setting::Metrics, metrics),
+    ] {
         let Some(address) = address else { continue };
         if let Some(source) = TcpListener::bind(address).err().filter(|error| error.kind() != io::ErrorKind::AddrInUse)
         {
-            return Err(HostError::Listen { address: address.to_owned(), flag, source });
+            return Err(HostError::Listen { address: address.to_owned(), setting, source });
         }
     }
     let path = &config.data_dir;
     match identity(path) {
         Some(record) if record.node != config.id => {
-            Err(dir_error(path, format!("belongs to {}, not {}: check --id and --data-dir", record.node, config.id)))
+            let owner = format!("belongs to {}, not {}", record.node, config.id);
+            Err(dir_error(path, message!["{owner}: check ", Setting::Id, " and ", Setting::DataDir]))
         }
         None if path.is_dir() && !is_empty_data_dir(path) && !holds_a_store(path) => {
             // A directory that cannot be read only seems to hold other files.
             permissions::check_writable(path)?;
-            Err(dir_error(path, "contains other files: choose an empty directory with --data-dir".into()))
+            Err(dir_error(path, message!["contains other files: choose an empty directory with ", Setting::DataDir]))
         }
         None if holds_a_store(path) => {
             resolve_cluster(config)?;
@@ -282,14 +294,14 @@ pub(crate) fn check(config: &NodeConfig) -> Result<(), HostError> {
                 "{} is missing or cannot be read, so the node will not start; run it without --check to see what to do",
                 path.join("fence").display()
             );
-            Err(HostError::Halted { message, reason: HaltReason::Corrupt })
+            Err(HostError::Halted { message: message.into(), reason: HaltReason::Corrupt })
         }
         _ => resolve_cluster(config).map(drop),
     }
 }
 
-fn dir_error(path: &Path, message: String) -> HostError {
-    HostError::DataDir { path: path.to_owned(), reason: message }
+fn dir_error(path: &Path, message: impl Into<Message>) -> HostError {
+    HostError::DataDir { path: path.to_owned(), reason: message.into() }
 }
 
 /// Fails if the path exists but is not a directory, or is world-writable. Symbolic links are
@@ -299,12 +311,12 @@ pub(super) fn check_data_dir(path: &Path) -> Result<(), HostError> {
         Ok(meta) => meta,
         Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => return Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(dir_error(path, "is a dangling symbolic link: create its target directory".into()));
+            return Err(dir_error(path, "is a dangling symbolic link: create its target directory"));
         }
         Err(error) => return Err(permissions::cannot_reach(path, &error)),
     };
     if !meta.is_dir() {
-        return Err(dir_error(path, "is not a directory: choose another --data-dir".into()));
+        return Err(dir_error(path, message!["is not a directory: choose another ", Setting::DataDir]));
     }
     if meta.mode() & 0o002 != 0 {
         return Err(dir_error(

@@ -18,6 +18,7 @@ use bytes::Bytes;
 
 use super::{HaltReason, HostError, external_store, preflight};
 use crate::model::lineage::{Ancestry, Lineage};
+use crate::model::{Advice, Setting, message};
 use crate::raft::{Configuration, Entry, EntryKind, HardState, LogPosition, NodeId, SnapshotMeta};
 use crate::server::StorageFactory;
 pub use crate::storage::backup::Backup;
@@ -54,7 +55,7 @@ pub(crate) fn read_backup(file: &Path) -> Result<Backup, HostError> {
         let file = file.display();
         let message =
             format!("{file} is a node's snapshot, not a backup: run `raft-tui recover` on that node's data directory");
-        return Err(HostError::Halted { message, reason: HaltReason::Corrupt });
+        return Err(HostError::Halted { message: message.into(), reason: HaltReason::Corrupt });
     }
     Ok(opened?)
 }
@@ -64,17 +65,20 @@ pub(crate) fn read_backup(file: &Path) -> Result<Backup, HostError> {
 pub(crate) fn restore(backup: &Backup, options: &RestoreOptions) -> Result<(), HostError> {
     let RestoreOptions { storage, data_dir, id, members, cluster, chaos } = options;
     if !members.contains(id) {
-        return Err(HostError::Members(format!(
-            "--members does not include {id}: list all members, including this one"
-        )));
+        let message = message![Setting::Members, " does not include {id}: list all members, including this one"];
+        return Err(HostError::Members(message));
     }
     let members = Configuration::new(members.iter().copied());
     preflight::check_member_count(members.members().len())?;
     let name = cluster.as_ref().unwrap_or(&backup.label.name);
     let had_chaos = cluster_id::allows_faults(backup.label.cluster);
     if *chaos && !had_chaos && *name == backup.label.name {
-        let message = "a copy that allows faults needs a name of its own: add --cluster, as in --cluster staging";
-        return Err(HostError::Members(message.to_owned()));
+        let message = message![
+            "a copy that allows faults needs a name of its own: set ",
+            Setting::Cluster,
+            " to one, such as staging"
+        ];
+        return Err(HostError::Members(message));
     }
     let base_id = cluster_id::derive(name, &members, *chaos || had_chaos);
     let identity =
@@ -164,31 +168,31 @@ fn renamed(cluster: u128, name: Option<&str>) -> u128 {
 
 fn no_node_data(data_dir: &Path) -> HostError {
     let reason = if data_dir.join(external_store::FILE).exists() {
-        "belongs to a server with a store of its own: call ServerBuilder::recover() with that store"
+        "belongs to a server with a store of its own: call ServerBuilder::recover() with that store".into()
     } else {
-        "contains no node data: pass the surviving node's directory with --data-dir"
+        message!["contains no node data: pass the surviving node's directory with ", Setting::DataDir]
     };
-    HostError::DataDir { path: data_dir.to_owned(), reason: reason.into() }
+    HostError::DataDir { path: data_dir.to_owned(), reason }
 }
 
 fn no_state(data_dir: &Path, warnings: &[String]) -> HostError {
     let path = data_dir.display();
     let reasons = warnings.join("; ");
     let message = format!("cannot read any state from {path}: {reasons}; try another node, or restore a backup");
-    HostError::Halted { message, reason: HaltReason::Corrupt }
+    HostError::Halted { message: message.into(), reason: HaltReason::Corrupt }
 }
 
 fn explain(error: NoRemains, data_dir: &Path) -> HostError {
     match error {
         NoRemains::NoOwner(warnings) => no_state(data_dir, &warnings),
         NoRemains::Contradiction { one, other, why } => {
-            let message = format!(
-                "{} and {} do not belong together: {why}. Move what was copied here from elsewhere out of {}, \
-                 and run the command again; nothing was changed",
+            let problem = format!(
+                "{} and {} do not belong together: {why}. Move what was copied here from elsewhere out of {}",
                 one.display(),
                 other.display(),
                 data_dir.display()
             );
+            let message = message!["{problem}, and ", Advice::Repeat, "; nothing was changed"];
             HostError::Halted { message, reason: HaltReason::WrongStore }
         }
         NoRemains::Failed(error) => error.into(),
@@ -304,7 +308,7 @@ impl Survivor {
         let last = self.last();
         if members.members().is_empty() {
             let message = format!("{id} has never been a member of its cluster, so there is nothing to recover");
-            return Err(HostError::Members(message));
+            return Err(HostError::Members(message.into()));
         }
         let Remains { identity, store, term, snapshot, mut entries, .. } = self.remains;
         let (chain, proposed_at_us) = match (entries.last(), &snapshot) {
@@ -315,7 +319,7 @@ impl Survivor {
         let index = last.index.next();
         let term = term.max(last.term).next();
         let configuration =
-            codec::encode(&members.only(id).at(index)).map_err(|error| HostError::Members(error.to_string()))?;
+            codec::encode(&members.only(id).at(index)).map_err(|error| HostError::Members(error.to_string().into()))?;
         let position = LogPosition { index, term };
         let entry =
             Entry::chained(chain, position, EntryKind::Configuration, proposed_at_us, Bytes::from(configuration));

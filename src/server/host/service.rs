@@ -436,7 +436,7 @@ impl HostedNode {
             if meter.lacks_inodes()
                 && let Some(alarm) = full
             {
-                crate::storage::NO_INODES.clone_into(&mut alarm.text);
+                alarm.text = crate::storage::NO_INODES.into();
             }
         }
         // A node without a data directory may be simulated, and must not depend on this machine.

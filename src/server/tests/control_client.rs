@@ -229,7 +229,7 @@ async fn client_escapes_control_characters_in_strings_from_a_node() {
     let mut console = node.accept(&welcome).await;
     let mut picture = sample_state(1, 1);
     picture.own.as_mut().unwrap().notes = vec![evil()];
-    picture.run_state = RunState::Halted { reason: evil() };
+    picture.run_state = RunState::Halted { reason: evil().into() };
     picture.alarms = vec![crate::server::control::protocol::AlarmText { node: NodeId(1), text: evil() }];
     picture.faults = vec![FaultView {
         injected_by: evil(),
@@ -269,7 +269,10 @@ async fn client_escapes_control_characters_in_strings_from_a_node() {
     let reply = tokio::spawn(async move { client.request(submit(), None, TIMEOUT).await });
     let id = console.next_request_id().await;
     console
-        .send(FromNode::Reply { id, reply: ControlReply::Refused { code: RefusalCode::Invalid, message: evil() } })
+        .send(FromNode::Reply {
+            id,
+            reply: ControlReply::Refused { code: RefusalCode::Invalid, message: evil().into() },
+        })
         .await;
     shown.push(format!("{:?}", with_timeout(reply).await.unwrap()));
     for shown in shown {

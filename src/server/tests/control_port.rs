@@ -348,7 +348,7 @@ async fn request_is_refused_if_node_has_since_lost_leadership_or_restarted() {
     let led = Precondition { term: Term(7), role: Role::Leader, ..follower_precondition() };
     let refused = console.request_with_id(1, Some(led), set("SET a 1")).await;
     let message = "n3 no longer leads: it follows n1 in term 8".to_owned();
-    assert_eq!(refused, ControlReply::Refused { code: RefusalCode::Changed, message });
+    assert_eq!(refused, ControlReply::Refused { code: RefusalCode::Changed, message: message.into() });
     assert!(lock(&fixture.node.submitted).is_empty());
     let other_incarnation = Precondition { epoch: Epoch(9), ..follower_precondition() };
     let refused = console.request_with_id(2, Some(other_incarnation), set("SET a 1")).await;

@@ -115,7 +115,7 @@ fn random_state(seed: u64) -> NodeState {
         delays: None,
         alarm_kinds: (0..few()).map(|_| (text(few()).into(), NodeId(2))).collect(),
         id: NodeId(1 + few()),
-        run_state: if few() == 0 { RunState::Running } else { RunState::Halted { reason: text(few()) } },
+        run_state: if few() == 0 { RunState::Running } else { RunState::Halted { reason: text(few()).into() } },
         own: Some(own),
         now_us: few(),
         up_us: few(),

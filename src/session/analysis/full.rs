@@ -143,7 +143,7 @@ pub(crate) fn why(view: &ClusterView, topic: Topic) -> Answer {
     let diagnosis = diagnosis::diagnose(view, None).about(view, topic);
     let why = WhyDocument::new(view, None, topic, &diagnosis);
     match diagnosis.reason.refusal() {
-        Some(code) => Answer::Refused { code, message: why.message() },
+        Some(code) => Answer::Refused { code, message: why.message().into() },
         None => Answer::Done(why.line()),
     }
 }

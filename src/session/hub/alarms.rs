@@ -40,7 +40,7 @@ pub(super) fn mark_halted(nodes: &mut [NodeView], alarms: &[Alarm]) {
         let is_gone =
             |node: &&mut NodeView| node.id == alarm.about && matches!(node.run_state, RunState::Unreachable { .. });
         if let Some(node) = nodes.iter_mut().find(is_gone) {
-            node.run_state = RunState::Halted { reason: reason.clone() };
+            node.run_state = RunState::Halted { reason: reason.clone().into() };
         }
     }
 }

@@ -13,7 +13,7 @@ use super::operations::{Progress, StartResult};
 use super::requests::{Replies, combine_errors, refusals};
 use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::request::ControlRequest;
-use crate::model::{Access, Answer, OperationId, RefusalCode, Refused, SessionMode, Supported};
+use crate::model::{Access, Advice, Answer, OperationId, RefusalCode, Refused, SessionMode, Supported, message};
 use crate::raft::{Epoch, NodeId};
 use crate::util::text::Untrusted;
 use crate::util::units;
@@ -50,7 +50,7 @@ impl Hub {
         }
         if access > self.config.access {
             let has = self.config.access;
-            let message = format!("this console has only {has} access: attach with a token for {access}");
+            let message = message![Advice::ThisProgram, " has only {has} access: attach with a token for {access}"];
             return Err(Refused::new(RefusalCode::AccessDenied, message));
         }
         if self.config.is_client {

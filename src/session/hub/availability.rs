@@ -4,7 +4,9 @@
 
 use std::time::Duration;
 
-use crate::model::{AlarmKind, ClusterView, ConnectFailure, RefusalCode, Refused, RunState, SessionMode};
+use crate::model::{
+    Advice, AlarmKind, ClusterView, ConnectFailure, Message, RefusalCode, Refused, RunState, SessionMode, message,
+};
 use crate::raft::{NodeId, format_node_ids};
 
 /// Clients stop waiting for a node that has been unreachable for this long.
@@ -50,12 +52,12 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
 /// Returns the reason why a node is unavailable. Returns `None` if the node is up or may respond
 /// soon.
 #[must_use]
-pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<String> {
+pub(super) fn is_gone(view: &ClusterView, node: NodeId) -> Option<Message> {
     match &view.node(node)?.run_state {
-        state if is_down(state) => Some(format!("{node} is down: restart it first")),
-        RunState::Paused => Some(format!("{node} is frozen: thaw it first")),
+        state if is_down(state) => Some(message!["{node} is down: restart it first"]),
+        RunState::Paused => Some(message!["{node} is frozen: thaw it first"]),
         RunState::Unreachable { since, reason } if view.real_now.since(*since) >= GONE_AFTER => {
-            Some(format!("{node} cannot be reached: {reason}"))
+            Some(message!["{node} cannot be reached: ", reason])
         }
         _ => None,
     }
@@ -72,11 +74,11 @@ pub(super) fn next_gone_in(view: &ClusterView) -> Option<Duration> {
 }
 
 /// Returns the refusal of the node `via`, or by default the leader, if it has no room for this client.
-pub(super) fn is_full(view: &ClusterView, via: Option<NodeId>) -> Option<String> {
+pub(super) fn is_full(view: &ClusterView, via: Option<NodeId>) -> Option<Message> {
     let node = view.node(via.or_else(|| Some(view.unreachable_leader()?.0))?)?;
     match &node.run_state {
         RunState::Unreachable { reason, .. } if node.failure() == Some(ConnectFailure::FULL) => {
-            Some(format!("{} refuses this client: {reason}", node.id))
+            Some(message![node.id.to_string(), " refuses this client: ", reason])
         }
         _ => None,
     }
@@ -94,13 +96,13 @@ pub(super) fn obstacle(view: &ClusterView) -> Option<Refused> {
         };
         let id = node.id;
         let message = match connection.failure {
-            Some(ConnectFailure::Denied) => format!("{id} refuses this client: {reason}"),
-            Some(ConnectFailure::Tls) => format!("this client cannot connect to {id}: {reason}"),
-            _ if leader.is_some() && view.session.mode != SessionMode::Owner => format!(
-                "{id} leads, but this machine cannot reach it at {}: {reason}. Every node must be reachable, \
-                 directly or through a proxy (docs/guide/connecting.md)",
-                connection.address
-            ),
+            Some(ConnectFailure::Denied) => message!["{id} refuses this client: ", reason],
+            Some(ConnectFailure::Tls) => message!["this client cannot connect to {id}: ", reason],
+            _ if leader.is_some() && view.session.mode != SessionMode::Owner => message![
+                format!("{id} leads, but this machine cannot reach it at {}: ", connection.address),
+                reason,
+                ". Every node must be reachable, directly or through a proxy (docs/guide/connecting.md)"
+            ],
             _ => continue,
         };
         return Some(Refused::new(RefusalCode::Unreachable, message));
@@ -120,7 +122,10 @@ pub(super) fn obstacle(view: &ClusterView) -> Option<Refused> {
             }
             _ => return None,
         };
-        Some(Refused::new(RefusalCode::NoLeader, format!("no leader was found, and {cause}; run `why` for details")))
+        Some(Refused::new(
+            RefusalCode::NoLeader,
+            message!["no leader was found, and {cause}; ", Advice::AskWhy, " for details"],
+        ))
     })
 }
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::clients::Clients;
 use crate::model::exchange::{BackupPart, ControlReply};
 use crate::model::request::ControlRequest;
-use crate::model::{RefusalCode, Refused};
+use crate::model::{Advice, FailureReason, RefusalCode, Refused, message};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 use crate::session::member::{NOT_ON_THIS_ENGINE, NodeHandle, ReplyResult};
@@ -140,10 +140,11 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
     let clock = clients.clock();
     let deadline = clock.now() + spec.timeout;
     let mut reason = match spec.via {
-        Some(node) => {
-            Refused::new(RefusalCode::Unreachable, format!("{node} is not responding; run `status` for details"))
-        }
-        None => Refused::new(RefusalCode::NoLeader, "no leader was found in time; check the nodes with `status`"),
+        Some(node) => Refused::new(
+            RefusalCode::Unreachable,
+            message!["{node} is not responding; run ", Advice::Status, " for details"],
+        ),
+        None => Refused::new(RefusalCode::NoLeader, FailureReason::NoLeaderInTime.message()),
     };
     loop {
         if let Some(refused) = clients.rollback().refusal() {
@@ -169,12 +170,12 @@ async fn begin(clients: &Clients, spec: &BackupSpec<'_>) -> Result<(NodeId, Arc<
 fn part(node: NodeId, answered: ReplyResult) -> Result<BackupPart, Refused> {
     match answered {
         Ok(ControlReply::Backup(part)) => Ok(part),
-        Ok(ControlReply::Refused { code, message: reason }) => Err(Refused::new(code, format!("{node}: {reason}"))),
+        Ok(ControlReply::Refused { code, message: reason }) => Err(Refused::new(code, message!["{node}: ", reason])),
         Ok(ControlReply::Client(ClientOutcome::Busy { .. })) => {
             Err(Refused::new(RefusalCode::NotReady, format!("{node} is busy: try again")))
         }
         Ok(_) => Err(unexpected(node)),
-        Err(error) => Err(Refused::new(RefusalCode::Unreachable, format!("{node}: {}", error.message))),
+        Err(error) => Err(Refused::new(RefusalCode::Unreachable, message!["{node}: ", error.message])),
     }
 }
 

@@ -24,10 +24,10 @@ use super::safety::{self, SharedChecker};
 use super::sessions::{ClientSessions, Sequence};
 use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
-use crate::model::TICK;
 use crate::model::exchange::{ControlReply, RequestError};
 use crate::model::request::ControlRequest;
 use crate::model::{Access, Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
+use crate::model::{Advice, Message, TICK, message};
 use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, MemberChange, NodeId, Term, Ticks};
@@ -368,7 +368,7 @@ impl Clients {
             biased;
             opening = sessions.opening.lock() => opening,
             () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
-                let reason = self.explain(timed_out("no session could be opened in time; check the nodes with `status`"));
+                let reason = self.explain(timed_out(message!["no session could be opened in time; check the nodes with ", Advice::Status]));
                 let outcome = ClientOutcome::NotApplied { reason };
                 return Err(Answer::Client { outcome, node: None, elapsed: self.now().since(timer.at) });
             }
@@ -490,7 +490,7 @@ impl Clients {
                 state.last_error = FailureReason::Coded(code, gone.into());
                 return answer(state.give_up(), via);
             } else if let Some(node) = via {
-                state.last_error = format!("{node} is not responding; run `status` for details").into();
+                state.last_error = message!["{node} is not responding; run ", Advice::Status, " for details"].into();
             }
             if deadline.has_passed(&**clock) {
                 if via.is_none() {
@@ -581,7 +581,7 @@ impl Clients {
         let is_repeatable = matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
         let interval = if self.is_client() { CLIENT_FIRST_CHECK } else { clock.to_real(RETRY_DELAY) };
-        let silent = |reason: String| Err(RequestError { was_sent: true, message: reason });
+        let silent = |reason: String| Err(RequestError { was_sent: true, message: reason.into() });
         let mut pending = handle.send(request.clone(), None);
         let sent_at = clock.now();
         let mut views = None;
@@ -621,11 +621,11 @@ impl Clients {
 
     /// Returns why a request cannot be served, if that is already known. With `via`, checks whether
     /// that node is gone. Otherwise, checks whether a leader can be elected.
-    fn unavailable_reason(&self, via: Option<NodeId>) -> Option<String> {
+    fn unavailable_reason(&self, via: Option<NodeId>) -> Option<Message> {
         let view = self.shared.view.borrow();
         match via {
             Some(node) => availability::is_gone(&view, node),
-            None => availability::cannot_lead(&view),
+            None => availability::cannot_lead(&view).map(Message::from),
         }
     }
 
@@ -751,10 +751,7 @@ impl RequestState {
                 ControlRequest::Translate(_) => Some(RefusalCode::Invalid),
                 _ => None,
             },
-            last_error: FailureReason::Coded(
-                RefusalCode::NoLeader,
-                "no leader was found in time; check the nodes with `status`".into(),
-            ),
+            last_error: FailureReason::NoLeaderInTime,
             maybe_acted: None,
         }
     }

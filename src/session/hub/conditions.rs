@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::availability;
 use crate::model::{
-    Answer, ClusterView, Condition, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode,
+    Answer, ClusterView, Condition, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode, message,
 };
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::or_dash;
@@ -33,7 +33,7 @@ pub(super) fn resolve(
         let answer = match evaluate(wait, view, &fresh) {
             Ok(text) => Answer::Done(text),
             Err(reason) if now.saturating_duration_since(wait.started) >= wait.timeout => Answer::TimedOut {
-                message: format!("condition not met within {} s: {reason}", wait.timeout.as_secs_f32()),
+                message: format!("condition not met within {} s: {reason}", wait.timeout.as_secs_f32()).into(),
             },
             // New reports may show that the condition can no longer be met.
             Err(_) => match impossible(wait.condition, view).or_else(|| entry_unreachable(wait, view, &fresh)) {
@@ -64,9 +64,9 @@ pub(super) fn impossible(condition: Condition, view: &ClusterView) -> Option<Ref
             let is_local = view.session.mode == SessionMode::Owner;
             let has = view.node(node).and_then(|node| node.applied);
             let stands = view.stopped && has < Some(index);
-            let stopped = || stands.then(|| "the cluster's clock is stopped: resume it first".to_owned());
+            let stopped = || stands.then(|| "the cluster's clock is stopped: resume it first".into());
             let gone = availability::is_gone(view, node).or_else(stopped).filter(|_| is_local)?;
-            Some(Refused::new(RefusalCode::NotRunning, format!("the condition cannot be met: {gone}")))
+            Some(Refused::new(RefusalCode::NotRunning, message!["the condition cannot be met: ", gone]))
         }),
         Condition::Down(node) => is_member(node),
     }
@@ -176,7 +176,7 @@ fn working_leader<'a>(view: &ClusterView, reports: &[&'a NodeView]) -> Result<&'
     let leaders = reports.iter().copied().filter(|report| report.is_leader());
     let Some(leader) = leaders.max_by_key(|report| report.term) else {
         return Err(match view.refusing_node() {
-            Some(node) => format!("no leader is known, and {node} refuses this console"),
+            Some(node) => format!("no leader is known, and {node} refuses the connection"),
             None => "there is no leader".into(),
         });
     };

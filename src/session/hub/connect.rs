@@ -7,6 +7,7 @@ use super::{Hub, nodes, other_clusters, requests};
 use crate::model::ConnectFailure;
 use crate::model::exchange::ConnectionState;
 use crate::session::ClusterError;
+use crate::session::Silence;
 use crate::session::analysis::NoService;
 
 /// How long to retry while nothing listens at any address, in case the nodes are just starting.
@@ -65,7 +66,7 @@ impl Hub {
             {
                 let reason = requests::group_by_message(states.iter().filter_map(|(address, state)| match state {
                     ConnectionState::Lost { message: reason, .. } => Some(((*address).clone(), reason.clone())),
-                    ConnectionState::Connecting => Some(((*address).clone(), "no response".to_owned())),
+                    ConnectionState::Connecting => Some(((*address).clone(), "no response".into())),
                     ConnectionState::Live => None,
                 }));
                 if refused {
@@ -75,10 +76,10 @@ impl Hub {
                     return Err(ClusterError::Full { reason });
                 }
                 if states.iter().any(|(_, state)| matches!(state.failure(), Some(ConnectFailure::Reported(_)))) {
-                    let outage = self.no_service(reason.clone()).map(Box::new);
-                    return Err(ClusterError::NoRaftState { reason, outage });
+                    let outage = self.no_service(reason.to_string()).map(Box::new);
+                    return Err(ClusterError::NoRaftState { reason: reason.into(), outage });
                 }
-                return Err(ClusterError::Unreachable { reason });
+                return Err(ClusterError::Unreachable { reason, silence: Silence::Unexplained });
             }
             self.clock.sleep_until(self.clock.now() + LOOK_INTERVAL).await;
         }

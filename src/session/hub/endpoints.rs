@@ -27,7 +27,7 @@ pub(super) fn add_indirect_evidence(member: &mut NodeView, open: &[Node], listed
 
     let is_guess = live().filter_map(Node::polled).any(|polled| polled.guessed.contains(&member.id));
     if is_guess && reach.indirect.is_out_of_reach && reach.failure != Some(ConnectFailure::Denied) {
-        *reason = format!("its API is not reachable from here ({reason} at a guessed address)");
+        *reason = format!("its API is not reachable from here ({reason} at a guessed address)").into();
         reach.failure = None;
     }
 }

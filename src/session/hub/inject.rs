@@ -16,7 +16,7 @@ use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
     ActiveFault, Answer, ClockRate, LinkRule, LinkState, Links, Operation, OperationId, RefusalCode, Refused, STALLED,
-    StoredFile, Target, grammar, impact,
+    StoredFile, Target, grammar, impact, message,
 };
 use crate::raft::{NodeId, format_node_ids};
 use crate::session::member::{MemberState, ReplyResult};
@@ -355,7 +355,7 @@ impl Hub {
     fn roll_back(&mut self, id: OperationId, number: u64, refused: &Refused, others_accepted: bool) {
         let healed = self.heal_injected(&[number]);
         let others = if others_accepted { "; the fault was undone on the other nodes" } else { "" };
-        let refused = Refused::new(refused.code, format!("{}{others}", refused.message));
+        let refused = Refused::new(refused.code, message![&refused.message, "{others}"]);
         self.spawn_then(healed, move |hub, _| {
             hub.publish_healed();
             hub.answer(id, refused.into());

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::nodes::Node;
 use crate::model::exchange::ConnectionState;
-use crate::model::{Lockout, RefusalCode};
+use crate::model::{Lockout, Message, RefusalCode, message};
 use crate::raft::NodeId;
 
 /// How long the nodes must refuse a session before that is permanent. The files of a token rotation
@@ -39,15 +39,15 @@ pub(super) fn by_strangers(strangers: &[Stranger<'_>], known: usize, is_settled:
             "another cluster answers at {address}, and no member of this one does: after a restore or a recovery, connect again"
         )
     };
-    Some(Lockout { code: RefusalCode::OtherCluster, message, is_permanent })
+    Some(Lockout { code: RefusalCode::OtherCluster, message: message.into(), is_permanent })
 }
 
 /// Returns the refusal if most of the `members` refuse the session.
-pub(super) fn denial(open: &[Node], members: usize) -> Option<&str> {
+pub(super) fn denial(open: &[Node], members: usize) -> Option<&Message> {
     let mut refusals = BTreeMap::new();
     for node in open.iter().filter(|node| node.polled().is_none()) {
         if let ConnectionState::Lost { refused: true, message, .. } = &node.snapshot.connection {
-            refusals.insert(node.id(), message.as_str());
+            refusals.insert(node.id(), message);
         }
     }
     // Through one forwarded port, a session has never reached the other members.
@@ -56,8 +56,8 @@ pub(super) fn denial(open: &[Node], members: usize) -> Option<&str> {
     if 2 * refusals.len() > members.min(reached.len()) { refusals.into_values().next() } else { None }
 }
 
-pub(super) fn by_denial(reason: &str, lasted: Duration) -> Lockout {
-    let message = format!("the cluster refuses this client: {reason}");
+pub(super) fn by_denial(reason: &Message, lasted: Duration) -> Lockout {
+    let message = message!["the cluster refuses this client: ", reason];
     Lockout { code: RefusalCode::AccessDenied, message, is_permanent: lasted >= DENIAL_GRACE }
 }
 

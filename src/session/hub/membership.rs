@@ -15,7 +15,8 @@ use super::Hub;
 use super::clients::Clients;
 use super::operations::{Progress, StartResult};
 use crate::model::{
-    Answer, Capabilities, ClusterView, MemberOperation, MemberPlan, OperationId, RefusalCode, Refused, narrate,
+    Advice, Answer, Capabilities, ClusterView, MemberOperation, MemberPlan, Message, OperationId, RefusalCode, Refused,
+    message, narrate,
 };
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
@@ -120,7 +121,8 @@ pub(super) fn plan_change(
     let moves = |operation: &MemberOperation| matches!(operation, MemberOperation::Move { .. });
     let is_move = moves(operation) || matches!(operation, MemberOperation::Forced(forced) if moves(forced));
     if is_move && capabilities.owns_cluster {
-        let reason = "this console starts the nodes and assigns their addresses, so you cannot set one";
+        let reason =
+            message![Advice::ThisProgram, " starts the nodes and assigns their addresses, so you cannot set one"];
         return Err(Refused::new(RefusalCode::Unsupported, reason));
     }
     let plan = MemberPlan::of(view, operation)?;
@@ -165,7 +167,9 @@ fn check_address(view: &ClusterView, operation: &MemberOperation) -> Result<(), 
     match address_of(node).filter(|known| is_new && members.is_member(node) && !is_same(known, address)) {
         Some(known) => {
             let next = members.next_id();
-            let reason = format!("{node} is already a member, at {known}: use `member move`, or {next} for a new node");
+            let command = Advice::ConsoleCommand("member move".into());
+            let reason =
+                message!["{node} is already a member, at {known}: use ", command, ", or {next} for a new node"];
             Err(Refused::new(RefusalCode::Invalid, reason))
         }
         None => Ok(()),
@@ -201,10 +205,13 @@ async fn execute_plan(
     for (number, changes) in steps.into_iter().enumerate() {
         let wanted = now.changed(&changes).map_err(|reason| Refused::from(&reason))?.after_joint();
         let step = Step { changes, now, wanted };
-        let advice =
-            if number == 0 { "" } else { "; the new node is a learner: run the same command again to continue" };
         let taken = step.execute(&clients, views.clone(), &clock).await;
-        now = taken.map_err(|refused| Refused::new(refused.code, refused.message + advice))?;
+        now = taken.map_err(|mut refused| {
+            if number > 0 {
+                refused.message.push(message!["; the new node is a learner: ", Advice::Repeat, " to continue"]);
+            }
+            refused
+        })?;
     }
     Ok(())
 }
@@ -221,7 +228,7 @@ async fn confirm(
         biased;
         true = async { views.wait_for(is_reached).await.is_ok() } => Ok(()),
         () = clock.sleep_until(clock.now() + NO_PROGRESS_TIMEOUT) => {
-            Err(Refused::unknown(format!("no leader has confirmed yet that the members are {wanted}; see `status`")))
+            Err(Refused::unknown(message!["no leader has confirmed yet that the members are {wanted}; see ", Advice::Status]))
         }
     }
 }
@@ -264,14 +271,14 @@ impl Step {
                     maybe_applied = true;
                     reason
                 }
-                other => return Err(failure(narrate::describe_answer(&other), maybe_applied)),
+                other => return Err(failure(narrate::describe_answer(&other).into(), maybe_applied)),
             };
             if reason.code() == Some(RefusalCode::OtherCluster) {
                 let code = if maybe_applied { RefusalCode::TimedOut } else { RefusalCode::OtherCluster };
-                return Err(Refused::new(code, reason.to_string()));
+                return Err(Refused::new(code, reason.message()));
             }
             let is_in_progress = reason == FailureReason::ChangeInProgress;
-            let reason = reason.to_string();
+            let reason = reason.message();
             // The leader may report that a change is already in progress. If we are promoting a
             // node, that change may be our own, from an earlier attempt that was interrupted.
             maybe_applied |=
@@ -316,9 +323,8 @@ impl Step {
     fn timeout_error(&self, view: &ClusterView) -> Refused {
         let now = &view.members;
         let wanted = &self.wanted;
-        let reason =
-            format!("the members are {now} and not {wanted} yet; the change may still complete: check with `status`");
-        Refused::unknown(reason)
+        let state = format!("the members are {now} and not {wanted} yet");
+        Refused::unknown(message!["{state}; the change may still complete: check with ", Advice::Status])
     }
 
     /// Checks that the new membership is the intended one, and not the result of a concurrent
@@ -333,9 +339,15 @@ impl Step {
 
 /// Returns the error for a failed step of a membership change. If `maybe_applied` is set, an
 /// attempt may have reached a node's log, so the outcome is unknown.
-fn failure(reason: String, maybe_applied: bool) -> Refused {
+fn failure(reason: Message, maybe_applied: bool) -> Refused {
     if maybe_applied {
-        Refused::unknown(format!("{reason}; the change may still take effect: see `status`, or run the command again"))
+        Refused::unknown(message![
+            reason,
+            "; the change may still take effect: see ",
+            Advice::Status,
+            ", or ",
+            Advice::Repeat
+        ])
     } else {
         Refused::new(RefusalCode::NotReady, reason)
     }

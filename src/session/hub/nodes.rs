@@ -12,13 +12,13 @@ use tokio::time::Instant;
 use super::endpoints;
 use super::lockout::{self, Stranger};
 use super::other_clusters::{self, Cluster, Witnesses};
-use crate::model::HaltCause;
 use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel, WAITING_EPOCH};
 use crate::model::signal::Reading;
 use crate::model::{
     Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, FaultKind, Lockout, MemberLabel,
     NodeView, RunState, cluster_view,
 };
+use crate::model::{HaltCause, Setting, message};
 use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
 use crate::session::launcher::Pods;
@@ -792,7 +792,7 @@ impl Nodes {
         let run_state = match (tried.map(|node| &node.snapshot.connection), &address) {
             _ if let Some(reason) = foreign => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
-                RunState::Unreachable { since: self.real_time(since), reason }
+                RunState::Unreachable { since: self.real_time(since), reason: reason.into() }
             }
             (Some(ConnectionState::Lost { message: reason, since, .. }), _) => {
                 RunState::Unreachable { since: self.real_time(*since), reason: reason.clone() }
@@ -801,7 +801,7 @@ impl Nodes {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 RunState::Unreachable {
                     since: self.real_time(since),
-                    reason: format!("{other} responds at its address"),
+                    reason: format!("{other} responds at its address").into(),
                 }
             }
             (Some(ConnectionState::Connecting | ConnectionState::Live), _) | (None, Some(_)) => RunState::Connecting,
@@ -809,9 +809,9 @@ impl Nodes {
             (None, None) => {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 let reason = match self.labels.get(&id).and_then(|label| label.pending_address.as_ref()) {
-                    Some(address) => format!("it was added with the peer address {address}, and has not joined"),
-                    None if self.labels.contains_key(&id) => self.describe_missing_endpoint(),
-                    None => "its address is unknown: add it to --endpoints".to_owned(),
+                    Some(address) => message!["it was added with the peer address {address}, and has not joined"],
+                    None if self.labels.contains_key(&id) => self.describe_missing_endpoint().into(),
+                    None => message!["its address is unknown: add it to ", Setting::Endpoints],
                 };
                 RunState::Unreachable { since: self.real_time(since), reason }
             }

@@ -12,8 +12,8 @@ use super::{Hub, VIEW_INTERVAL};
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Answer, ClusterEvent, ClusterView, Hosting, NodeView, OperationId, RefusalCode, Refused, RunState, SentMessage,
-    Topic, narrate,
+    Advice, Answer, ClusterEvent, ClusterView, Hosting, NodeView, OperationId, RefusalCode, Refused, RunState,
+    SentMessage, Topic, message, narrate,
 };
 use crate::raft::{Epoch, Index, NodeId, format_node_ids};
 use crate::session::analysis;
@@ -108,7 +108,7 @@ impl Snapshots {
         if awaited.is_empty() || view.stopped {
             return Some(Answer::Done(self.done.clone()));
         }
-        let message = format!("{} has not recorded a snapshot yet; see `status`", format_node_ids(&awaited));
+        let message = message![format_node_ids(&awaited), " has not recorded a snapshot yet; see ", Advice::Status];
         (now >= self.until).then_some(Answer::TimedOut { message })
     }
 }
@@ -264,7 +264,7 @@ impl Hub {
                     Answer::Done(format!("{names} crashed"))
                 }
                 Goal::Down(until) if now >= until => {
-                    Answer::TimedOut { message: format!("{names} has not exited yet") }
+                    Answer::TimedOut { message: format!("{names} has not exited yet").into() }
                 }
                 Goal::Down(_) | Goal::Disconnected(_) => return true,
                 Goal::Waiting { until, ref epochs, crash } => {
@@ -276,7 +276,8 @@ impl Hub {
                         Answer::Done(format!("{names} crashed, for {}", exact_duration(crash.duration)))
                     } else if now >= until {
                         Answer::TimedOut {
-                            message: format!("{names} accepted the crash, but has not confirmed it: see its log"),
+                            message: format!("{names} accepted the crash, but has not confirmed it: see its log")
+                                .into(),
                         }
                     } else {
                         return true;
@@ -286,9 +287,10 @@ impl Hub {
                     Some(leader) if !pending.nodes.contains(&leader) => Answer::Done(format!("{leader} leads now")),
                     _ if now < until => return true,
                     _ if pending.goal == Goal::MaybeTransferred(until) => Answer::TimedOut {
-                        message: format!(
-                            "no node has taken over from {names} yet, but the transfer may still complete; see `status`"
-                        ),
+                        message: message![
+                            "no node has taken over from {names} yet, but the transfer may still complete; see ",
+                            Advice::Status
+                        ],
                     },
                     _ => Answer::Done(format!("{names} has transferred leadership")),
                 },
@@ -307,11 +309,11 @@ impl Hub {
                     });
                     let failed = failed.filter_map(|(node, state)| match state {
                         Some(RunState::Halted { reason }) => Some((node, reason.clone())),
-                        Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".to_owned())),
+                        Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".into())),
                         _ => None,
                     });
                     if let Some((node, reason)) = failed.into_iter().next() {
-                        Refused::new(RefusalCode::Halted, format!("{node} halted: {reason}")).into()
+                        Refused::new(RefusalCode::Halted, message!["{node} halted: ", reason]).into()
                     } else if states().all(|(_, state)| state == Some(&RunState::Running)) {
                         let verb = if pending.nodes.len() == 1 { "is" } else { "are" };
                         Answer::Done(format!("{names} {verb} running"))
@@ -319,7 +321,7 @@ impl Hub {
                         let slow = states().filter(|(_, state)| *state != Some(&RunState::Running));
                         let slow: Vec<_> = slow.map(|(node, _)| node).collect();
                         Answer::TimedOut {
-                            message: format!("no response from {} yet: see its log", format_node_ids(&slow)),
+                            message: format!("no response from {} yet: see its log", format_node_ids(&slow)).into(),
                         }
                     } else {
                         return true;

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use super::{Hub, REQUEST_TIMEOUT};
 use crate::model::exchange::{ControlReply, Precondition, RequestError};
 use crate::model::request::ControlRequest;
-use crate::model::{Answer, NodeView, OperationId, RefusalCode, Refused};
+use crate::model::{Answer, Message, NodeView, OperationId, RefusalCode, Refused, message};
 use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 use crate::session::member::{NodeHandle, ReplyResult};
@@ -195,15 +195,15 @@ pub(super) fn refusals(replies: &Replies) -> Vec<(NodeId, Refused)> {
 }
 
 /// Formats `(source, message)` pairs as one line, grouping the sources that have the same message.
-pub(super) fn group_by_message(messages: impl IntoIterator<Item = (String, String)>) -> String {
-    let mut reasons: Vec<(String, String)> = Vec::new();
+pub(super) fn group_by_message(messages: impl IntoIterator<Item = (String, Message)>) -> Message {
+    let mut reasons: Vec<(String, Message)> = Vec::new();
     for (source, message) in messages {
         match reasons.iter_mut().find(|(_, known)| *known == message) {
             Some((all, _)) => *all = format!("{all}, {source}"),
             None => reasons.push((source, message)),
         }
     }
-    reasons.iter().map(|(source, message)| format!("{source}: {message}")).collect::<Vec<_>>().join("; ")
+    Message::join(reasons.into_iter().map(|(source, reason)| message!["{source}: ", reason]), "; ")
 }
 
 /// Combines the nodes' errors into one, using the first error's code. If any request may have taken

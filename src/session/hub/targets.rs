@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::{ClusterView, Hosting, Links, NO_LEADER, RefusalCode, Refused, RunState, Target};
+use crate::model::{Advice, ClusterView, Hosting, Links, RefusalCode, Refused, RunState, Setting, Target, message};
 use crate::raft::{Configuration, NodeId, format_node_ids};
 
 /// The members of a cluster and its current leader.
@@ -36,7 +36,12 @@ impl Members {
     pub(super) fn check_member(&self, node: Option<NodeId>) -> Result<(), Refused> {
         match node {
             Some(node) if self.ids.is_empty() => {
-                let reason = format!("{node} is unknown to this console; add a member's address to --endpoints");
+                let reason = message![
+                    "{node} is unknown to ",
+                    Advice::ThisProgram,
+                    "; add a member's address to ",
+                    Setting::Endpoints
+                ];
                 Err(Refused::new(RefusalCode::UnknownNode, reason))
             }
             Some(node) if !self.ids.contains(&node) => {
@@ -68,8 +73,7 @@ impl Members {
             Target::All => Ok(self.ids.clone()),
             Target::Leader => {
                 let leader = self.leader.map(|leader| vec![leader]);
-                let reason = NO_LEADER;
-                leader.ok_or_else(|| Refused::new(RefusalCode::NoLeader, reason))
+                leader.ok_or_else(Refused::no_leader)
             }
         }
     }

@@ -12,7 +12,7 @@ fn voters(cluster: &TestSession) -> Vec<u64> {
 
 async fn refusal(cluster: &mut TestSession, line: &str) -> (RefusalCode, String) {
     match cluster.request(line).await {
-        Answer::Refused { code, message: reason } => (code, reason),
+        Answer::Refused { code, message: reason } => (code, reason.into()),
         other => panic!("`{line}` is not refused: {other:?}"),
     }
 }

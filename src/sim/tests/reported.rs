@@ -34,7 +34,7 @@ impl Session {
                 ProcessStatus::Up => RunState::Running,
                 ProcessStatus::Paused => RunState::Paused,
                 ProcessStatus::Down => RunState::Crashed { at: RealTime::ZERO },
-                ProcessStatus::Lost => RunState::Halted { reason: "it has lost its vote".to_owned() },
+                ProcessStatus::Lost => RunState::Halted { reason: "it has lost its vote".into() },
             };
             nodes.push(NodeView::new(id, run_state, self.last_reports.get(&id).cloned()));
         }

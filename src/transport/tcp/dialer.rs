@@ -16,6 +16,7 @@ use super::redial::{Attempt, Backoff, CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, PAUSE_
 use super::standing::StandingReport;
 use super::successors::{Answer, unix_us};
 use super::{LocalNode, Shared};
+use crate::model::Setting;
 use crate::model::succession::Occupant;
 use crate::raft::rng::Rng;
 use crate::raft::{Envelope, NodeId, PeerResources};
@@ -89,7 +90,7 @@ impl Disconnect {
     fn into_reason(self) -> String {
         match self {
             Self::WasStable(reason) | Self::Failed(reason) => reason,
-            Self::TlsFailed(problem) | Self::Refused { problem, .. } => problem.text,
+            Self::TlsFailed(problem) | Self::Refused { problem, .. } => problem.text.into(),
         }
     }
 }
@@ -116,7 +117,7 @@ pub(super) async fn run(shared: Arc<Shared>, local: Arc<LocalNode>, peer: Arc<Pe
         peer.record_dial_error(match disconnect {
             Disconnect::WasStable(reason) | Disconnect::Failed(reason) => DialError::Transient(sanitize_str(&reason)),
             Disconnect::TlsFailed(problem) | Disconnect::Refused { problem, .. } => {
-                DialError::Alarm(Problem { text: sanitize_str(&problem.text), ..problem })
+                DialError::Alarm(Problem { text: sanitize_str(&problem.text).into(), ..problem })
             }
         });
         tokio::select! {
@@ -145,7 +146,7 @@ fn handshake_failed(error: &HandshakeError, peer: NodeId, peer_address: &str) ->
         HandshakeError::RefusedThere(refusal) => {
             return refused(refusal, refusal.explain_refused_by_peer(peer, peer_address));
         }
-        HandshakeError::Frame(FrameError::Wire(error)) => CertificateRejection::from_error(error),
+        HandshakeError::Frame(FrameError::Wire(error)) => CertificateRejection::from_error(error, Setting::NodeCa),
         HandshakeError::Frame(FrameError::Tls) => {
             return alarm(format!("{peer} at {peer_address} uses TLS, but this node does not: {TLS_MISMATCH_ADVICE}"));
         }

@@ -216,7 +216,7 @@ impl PeerRefusal {
                 return Problem::about_peer(AlarmKind::Address, peer, text);
             }
         };
-        Problem { kind, about: (refused_here == is_fault_of_refused).then_some(peer), text }
+        Problem { kind, about: (refused_here == is_fault_of_refused).then_some(peer), text: text.into() }
     }
 
     /// Explains why this node refused `peer` at `address`, and what to do.

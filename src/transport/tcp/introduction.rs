@@ -15,6 +15,7 @@ use super::handshake::{
 };
 use super::node_info::NodeInfo;
 use super::redial::HANDSHAKE_TIMEOUT;
+use crate::model::{Message, Setting, message};
 use crate::raft::{Epoch, NodeId};
 use crate::transport::frame::{FrameError, frames};
 use crate::transport::net::{Net, Wire};
@@ -30,7 +31,7 @@ pub(crate) enum ClusterIdError {
     NoAnswer(String),
     /// The request was refused, and an operator has to fix the cause before a retry.
     #[error("{0}")]
-    Refused(String),
+    Refused(Message),
 }
 
 /// Builds the hello of a node that has no cluster yet. `listen` lets a member that refuses it say where it runs.
@@ -74,10 +75,7 @@ pub(crate) async fn request_cluster_id(
             PeerRefusal::Version { .. } => {
                 format!("the node at {address} speaks another version of the peer protocol: {VERSION_ADVICE}")
             }
-            _ => format!(
-                "{address} did not respond as a peer: --join takes the peer address of a node (its --listen), \
-                 not its control address"
-            ),
+            _ => return Err(ClusterIdError::Refused(not_a_peer(address))),
         },
         Ok(Err(HandshakeError::RefusedHere(_))) => {
             format!("the node at {address} presented another node's certificate: give each node its own certificate")
@@ -85,7 +83,18 @@ pub(crate) async fn request_cluster_id(
         Ok(Err(error)) => return Err(ClusterIdError::NoAnswer(sanitize_str(&format!("{address}: {error}")))),
         Err(_) => return Err(ClusterIdError::NoAnswer(format!("{address}: no response in {HANDSHAKE_TIMEOUT:?}"))),
     };
-    Err(ClusterIdError::Refused(reason))
+    Err(ClusterIdError::Refused(reason.into()))
+}
+
+fn not_a_peer(address: &str) -> Message {
+    let peer_address = message!["the peer address of a node (its ", Setting::Listen, ")"];
+    message![
+        "{address} did not respond as a peer: ",
+        Setting::Join,
+        " takes ",
+        peer_address,
+        ", not its control address"
+    ]
 }
 
 async fn exchange(

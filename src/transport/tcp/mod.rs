@@ -78,7 +78,7 @@ use super::clock::ClusterClock;
 use super::cluster_id;
 use super::delay_line::{DelayLine, Receivers as _};
 use super::faults::{Faults, Rules};
-use super::net::{Listener, Net, bind_advice};
+use super::net::{Listener, Net, cannot_listen};
 use super::probes::{ClockReading, LinkMeasurements, Probe};
 use super::tls::Tls;
 use super::{Dropped, Link};
@@ -86,6 +86,7 @@ use crate::model::lineage::{Ancestry, Lineage};
 use crate::model::provenance::Provenance;
 use crate::model::sent::{SENT_RETENTION, SentMessage};
 use crate::model::succession::Sighting;
+use crate::model::{Message, Setting, message};
 use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId};
 use crate::util::mutants::mutant;
 use crate::util::random;
@@ -200,7 +201,7 @@ pub enum KnownPeerError {
 #[derive(Debug, thiserror::Error)]
 pub enum TcpError {
     /// The address cannot be listened on.
-    #[error("listening on {address}: {source}; {} with --listen", bind_advice(.source))]
+    #[error("{}", self.message())]
     Listen {
         address: String,
         /// The operating system's error.
@@ -208,8 +209,19 @@ pub enum TcpError {
         source: io::Error,
     },
     /// The control address does not fit into a handshake.
-    #[error("a control address of {bytes} bytes is too long; use a shorter name with --control")]
+    #[error("{}", self.message())]
     Control { bytes: usize },
+}
+
+impl TcpError {
+    pub(crate) fn message(&self) -> Message {
+        match self {
+            Self::Listen { address, source } => cannot_listen(address, source, Setting::Listen),
+            Self::Control { bytes } => {
+                message!["a control address of {bytes} bytes is too long; use a shorter name with ", Setting::Control]
+            }
+        }
+    }
 }
 
 /// A snapshot of the connection state and counters of one peer.
@@ -796,7 +808,7 @@ impl Peers {
     /// The texts of [`Self::problems`].
     #[must_use]
     pub fn alarms(&self) -> Vec<String> {
-        self.problems().into_iter().map(|problem| problem.text).collect()
+        self.problems().into_iter().map(|problem| problem.text.into()).collect()
     }
 
     /// Returns all current alarms about peer connections, sorted and deduplicated.

@@ -80,7 +80,8 @@ pub(super) enum DialError {
 impl DialError {
     fn text(&self) -> &str {
         match self {
-            Self::Transient(text) | Self::Alarm(Problem { text, .. }) => text,
+            Self::Transient(text) => text,
+            Self::Alarm(problem) => &problem.text,
         }
     }
 }

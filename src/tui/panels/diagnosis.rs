@@ -1,10 +1,11 @@
 //! The Why page, which explains stalled writes or a lagging node and offers a fix.
 
 use super::page::labeled;
-use super::{health, journal, log};
+use super::{health, log};
 use crate::diagnosis::{self, paper_rules};
 use crate::model::{ClusterView, ElectionRules, Operation, Target, Topic, policy};
 use crate::tui::action::BrowseAction;
+use crate::tui::advice::for_dashboard;
 use crate::tui::command;
 use crate::tui::elements::{Detail, Pane};
 use crate::tui::state::{InputMode, State};
@@ -86,7 +87,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
             lines.extend(labeled(if at == 0 { "evidence" } else { "" }, &safe(line), Slot::Muted, theme, columns));
         }
         if finding.remedy.is_none() {
-            let step = journal::name_the_key(state, &finding.next_step.to_string());
+            let step = for_dashboard(state, &finding.next_step.message());
             lines.extend(labeled("next", &safe(&step), Slot::Text, theme, columns));
         }
     }
@@ -107,13 +108,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
         if cluster.findings.is_empty()
             && let Some(next) = selected.step(&view)
         {
-            lines.extend(labeled(
-                "next",
-                &safe(&journal::name_the_key(state, &next.to_string())),
-                Slot::Text,
-                theme,
-                columns,
-            ));
+            lines.extend(labeled("next", &safe(&for_dashboard(state, &next.message())), Slot::Text, theme, columns));
         }
     }
     for (at, line) in diagnosis::unmeasured(&view, &[]).iter().enumerate() {

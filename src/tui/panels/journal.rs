@@ -3,7 +3,6 @@
 use super::page::labeled;
 use crate::model::{ClusterEvent, ClusterEventKind, Hosting, NodeView, Repair, narrate};
 use crate::raft::EventKind;
-use crate::tui::action::BrowseAction;
 use crate::tui::milestones;
 use crate::tui::state::State;
 use crate::tui::theme::{Slot, Theme};
@@ -74,18 +73,4 @@ pub(crate) fn lines(state: &State, theme: &Theme, node: &NodeView, columns: u16)
         lines.push(Vec::new());
     }
     lines
-}
-
-/// Adds the key that shows a member's own account to a step that sends the user to its log.
-pub(crate) fn name_the_key(state: &State, step: &str) -> String {
-    let Some((before, after)) = step.split_once(" logged") else { return step.to_owned() };
-    if state.view.is_polled() || state.view.session.hosting == Hosting::InProcess {
-        return step.to_owned();
-    }
-    let open = BrowseAction::Open;
-    let keys = match state.view.nodes.iter().find(|node| before.ends_with(&format!("what {}", node.id))) {
-        Some(node) => state.keys_for(node.id, open),
-        None => format!("{} on a member", state.keymap.key_of(open)),
-    };
-    format!("{before} logged (press {keys}){after}")
 }

@@ -3,9 +3,10 @@
 use ratatui::buffer::Buffer;
 use ratatui::widgets::Widget;
 
-use super::{health, journal};
+use super::health;
 use crate::model::{Hosting, policy};
 use crate::tui::action::BrowseAction;
+use crate::tui::advice::for_dashboard;
 use crate::tui::command;
 use crate::tui::layout::Areas;
 use crate::tui::state::State;
@@ -41,7 +42,7 @@ pub(crate) fn lines(state: &State, columns: u16, rows: u16) -> Vec<ProblemLine> 
     let next = match worst.remedy.as_ref().map(|remedy| (remedy, command::line(state.session.grammar(), remedy))) {
         Some((remedy, line)) if policy::required_for(remedy).is_met(&view.session) => format!("type :{line}"),
         Some((_, line)) => format!("run `{line}`; {} unlocks changes", state.keymap.key_of(BrowseAction::Arm)),
-        None => journal::name_the_key(state, &worst.next_step.to_string()),
+        None => for_dashboard(state, &worst.next_step.message()),
     };
     let next = paragraph("next", &next, Slot::Text);
 

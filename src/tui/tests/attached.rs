@@ -291,7 +291,7 @@ fn arm_dialog_validates_reason_and_duration() {
     screen.keys("A<right><esc>");
     assert!(matches!(screen.state.mode, InputMode::Browse) && screen.take_requests().is_empty());
     let message = String::from("bob is armed for 4m more");
-    answer(&mut screen, 8, Answer::Refused { code: RefusalCode::Invalid, message });
+    answer(&mut screen, 8, Answer::Refused { code: RefusalCode::Invalid, message: message.into() });
     assert!(screen.shows(&["refused: bob is armed"]), "{}", screen.text());
 }
 
@@ -367,7 +367,7 @@ fn pause_key_pauses_or_resumes_only_reachable_nodes() {
     view.session.hosting = Hosting::Processes;
     view.nodes[1].run_state = RunState::Paused;
     let reason = String::from("timed out");
-    view.nodes[2].run_state = RunState::Unreachable { since: RealTime::ZERO, reason };
+    view.nodes[2].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: reason.into() };
     let mut screen = Screen::new(160, 24, view);
     assert!(screen.shows(&["P freeze"]), "{}", screen.text());
     screen.keys("1P2P3P");
@@ -452,8 +452,7 @@ fn losing_quorum_requires_typing_cluster_name() {
     }
     let mut view = views::drill();
     for place in [0, 1] {
-        view.nodes[place].run_state =
-            RunState::Unreachable { since: RealTime::ZERO, reason: String::from("timed out") };
+        view.nodes[place].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "timed out".into() };
     }
     let mut screen = Screen::new(80, 24, view);
     screen.keys("5c");
@@ -465,8 +464,7 @@ fn losing_quorum_requires_typing_cluster_name() {
 fn forced_membership_change_requires_cluster_name() {
     let mut view = operate();
     for place in [0, 1] {
-        view.nodes[place].run_state =
-            RunState::Unreachable { since: RealTime::ZERO, reason: String::from("timed out") };
+        view.nodes[place].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "timed out".into() };
     }
     let mut screen = Screen::new(80, 24, view);
     screen.keys(":member force remove n5<enter>");
@@ -585,7 +583,7 @@ fn quit_with_active_faults_offers_to_heal() {
     let mut screen = armed("q");
     screen.keys("<enter>");
     screen.take_requests();
-    answer(&mut screen, 1, Answer::Refused { code: RefusalCode::Invalid, message: String::from("not armed") });
+    answer(&mut screen, 1, Answer::Refused { code: RefusalCode::Invalid, message: "not armed".into() });
     assert!(screen.effects.is_empty() && screen.shows(&["refused: not armed"]), "{}", screen.text());
     let mut screen = armed("q");
     screen.keys("l<enter>");
@@ -622,7 +620,7 @@ fn replay_of_an_earlier_release_says_when_a_node_has_returned() {
     let mut recorder = SessionRecorder::new(usize::MAX);
     let reason = String::from("connection refused");
     for (number, run_state) in [
-        (1, RunState::Unreachable { since: RealTime::ZERO, reason }),
+        (1, RunState::Unreachable { since: RealTime::ZERO, reason: reason.into() }),
         (2, RunState::Running),
         (3, RunState::Paused),
         (5, RunState::Running),

@@ -133,7 +133,10 @@ fn refused_request_shows_its_reason_and_is_no_longer_pending() {
     let mut screen = Screen::new(80, 24, views::healthy(5));
     screen.keys("1r");
     let message = String::from("n1 runs already");
-    screen.observe(Observation::Answered { id: 1, answer: Answer::Refused { code: RefusalCode::Invalid, message } });
+    screen.observe(Observation::Answered {
+        id: 1,
+        answer: Answer::Refused { code: RefusalCode::Invalid, message: message.into() },
+    });
     assert!(screen.shows(&["restart n1", "refused", "n1 runs already"]), "{}", screen.text());
     assert!(screen.state.requests.pending().is_empty());
 }

@@ -188,13 +188,12 @@ fn node_states_differ_in_monochrome() {
             views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
         }),
         ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at: RealTime::ZERO }),
-        ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: String::from("disk") }),
+        ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: "disk".into() }),
         ("starting", |view| view.nodes[0].run_state = RunState::Starting),
         ("quarantined", |view| views::change(&mut view.nodes[0], |own| own.status.quarantined = true)),
         ("paused", |view| view.nodes[0].run_state = RunState::Paused),
         ("unreachable", |view| {
-            view.nodes[0].run_state =
-                RunState::Unreachable { since: RealTime::ZERO, reason: String::from("timed out") };
+            view.nodes[0].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "timed out".into() };
         }),
         ("stale", |view| {
             view.nodes[0].connection =
@@ -278,7 +277,7 @@ fn hostile(view: ClusterView, text: &str, width: u16, height: u16, script: &str)
     screen.keys("c");
     screen.observe(Observation::Answered {
         id: 1,
-        answer: Answer::Refused { code: RefusalCode::Invalid, message: text.to_owned() },
+        answer: Answer::Refused { code: RefusalCode::Invalid, message: text.into() },
     });
     screen.tick(20_000);
     screen.keys(script);

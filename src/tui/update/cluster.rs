@@ -117,7 +117,7 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     if state.requests.quits_after(id) && answer.is_ok() {
         return vec![Effect::Quit];
     }
-    let (mut message, tone) = command::answer(state.session.grammar(), answer);
+    let (mut message, tone) = command::answer(state, answer);
     if matches!(pending.operation, Operation::Heal) && answer.is_ok() {
         message += &command::stopped_nodes_suffix(&state.view);
     }

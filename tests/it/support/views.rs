@@ -461,7 +461,7 @@ pub fn broken_disks() -> ClusterView {
         report.metrics.uncommitted_us = Some(4_200_000);
     });
     let why = "the disk refused a write (input/output error): restart n4 when it is repaired";
-    view.nodes[3].run_state = RunState::Halted { reason: String::from(why) };
+    view.nodes[3].run_state = RunState::Halted { reason: String::from(why).into() };
     view
 }
 
@@ -509,8 +509,10 @@ pub fn partly_unreachable() -> ClusterView {
     view.nodes[1].connection = Some(reach(2, 3_200_000));
     view.nodes[3].run_state = RunState::Paused;
     let reason = String::from("connection refused");
-    view.nodes[4].run_state =
-        RunState::Unreachable { since: view.real_now.saturating_sub(Duration::from_millis(12_400)), reason };
+    view.nodes[4].run_state = RunState::Unreachable {
+        since: view.real_now.saturating_sub(Duration::from_millis(12_400)),
+        reason: reason.into(),
+    };
     view.nodes[4].connection = Some(reach(5, 12_900_000));
     change(&mut view.nodes[4], |report| {
         report.status.last = LogPosition::new(117, 6);
@@ -571,7 +573,7 @@ pub fn never_reached() -> ClusterView {
     let reason = String::from("no route to host");
     view.nodes[4] = NodeView {
         connection: Some(ConnectionInfo { address: String::from("10.0.0.5:7300"), ..ConnectionInfo::default() }),
-        ..NodeView::new(id(5), RunState::Unreachable { since: RealTime::ZERO, reason }, None)
+        ..NodeView::new(id(5), RunState::Unreachable { since: RealTime::ZERO, reason: reason.into() }, None)
     };
     board::mark_unreported(&mut view, 1, "no reports from n5");
     // Remove the leader's replication progress for n5, so that nothing at all is known about n5.
@@ -725,7 +727,7 @@ pub fn hostile(text: &str) -> ClusterView {
     text.clone_into(&mut view.name);
     text.clone_into(&mut view.data_dir);
     text.clone_into(&mut view.faults[0].text);
-    view.nodes[3].run_state = RunState::Halted { reason: text.to_owned() };
+    view.nodes[3].run_state = RunState::Halted { reason: text.into() };
     change(&mut view.nodes[0], |report| report.notes = vec![text.to_owned()]);
     view
 }
@@ -744,7 +746,7 @@ pub fn hostile_attached(text: &str) -> ClusterView {
         text.clone_into(&mut reach.version);
         change(node, |report| report.notes = vec![text.to_owned()]);
     }
-    view.nodes[4].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: text.to_owned() };
+    view.nodes[4].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: text.into() };
     view.alarms = vec![Alarm::new(id(1), text.to_owned()), Alarm::new(id(4), text.to_owned())];
     view.session.mode =
         SessionMode::Armed { access: Access::Chaos, remaining: Duration::from_secs(598), reason: text.to_owned() };

@@ -144,7 +144,7 @@ impl Requester {
             }
             Ok(refusal) = self.refusal.wait_for(|it| it.as_ref().is_some_and(|it| it.code == RefusalCode::Busy)) => {
                 let reason = refusal.as_ref().map_or_default(|refusal| refusal.message.clone());
-                return OperationOutcome::Fail { code: RefusalCode::Busy, reason };
+                return OperationOutcome::Fail { code: RefusalCode::Busy, reason: reason.into() };
             }
             () = self.end.requested() => None,
         };

@@ -80,7 +80,7 @@ impl EtcdError {
 
 impl From<RequestError> for EtcdError {
     fn from(error: RequestError) -> Self {
-        Self::Failed(error.message)
+        Self::Failed(error.message.into())
     }
 }
 
@@ -235,9 +235,9 @@ impl Api {
             match moved.await {
                 Ok(result) => Ok(ControlReply::Done(result.text)),
                 Err(EtcdError::Refused(reason) | EtcdError::Unreachable(reason)) => {
-                    Ok(ControlReply::Refused { code: RefusalCode::NotReady, message: reason })
+                    Ok(ControlReply::Refused { code: RefusalCode::NotReady, message: reason.into() })
                 }
-                Err(error) => Err(RequestError { was_sent: true, message: error.to_string() }),
+                Err(error) => Err(RequestError { was_sent: true, message: error.to_string().into() }),
             }
         })
     }

@@ -93,7 +93,7 @@ impl SurveyedMember {
         for api in candidates.into_iter().flatten() {
             match Self::query_at(listed, api).await {
                 Ok(member) => return member,
-                Err(error) => reason = reason.or(Some(error.message)),
+                Err(error) => reason = reason.or(Some(error.message.into())),
             }
         }
         Self::absent(listed, reason.unwrap_or_default())
@@ -140,7 +140,7 @@ impl SurveyedMember {
 async fn read(api: &Api, is_learner: bool) -> Result<(), Problem> {
     let range = KeyRange { key: "health".into(), count_only: true, serializable: is_learner, ..KeyRange::default() };
     match api.call::<()>("KV/Range", &range, READ_TIMEOUT).await {
-        Err(error) if !error.message.contains("permission denied") => Err(Problem::ReadFailed(error.message)),
+        Err(error) if !error.message.contains("permission denied") => Err(Problem::ReadFailed(error.message.into())),
         _ => Ok(()),
     }
 }

@@ -377,7 +377,7 @@ impl Inner {
         if !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
             self.worst_halt = Some(halt_reason);
         }
-        self.on_stopped(node, RunState::Halted { reason: message });
+        self.on_stopped(node, RunState::Halted { reason: message.into() });
     }
 
     /// Halts all nodes after a safety violation. The violation is attributed to `node`, which acted
@@ -394,7 +394,7 @@ impl Inner {
         let is_alive = |host: &Host| matches!(host.service.run_state(), RunState::Starting | RunState::Running);
         let alive = self.hosts.iter().filter(|(_, host)| is_alive(host));
         for node in alive.map(|(node, _)| *node).collect::<Vec<_>>() {
-            self.on_stopped(node, RunState::Halted { reason: message.clone() });
+            self.on_stopped(node, RunState::Halted { reason: message.clone().into() });
         }
     }
 

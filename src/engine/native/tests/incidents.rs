@@ -124,7 +124,8 @@ impl NodeHandle for Link {
         {
             let since = if let ConnectionState::Lost { since, .. } = last.connection { since } else { now };
             let message = failure.name().to_owned();
-            last.connection = ConnectionState::Lost { message, failure: Some(failure), since, refused: false };
+            last.connection =
+                ConnectionState::Lost { message: message.into(), failure: Some(failure), since, refused: false };
             *retry_at = Some(now + Duration::from_millis(lock(&self.outside).rng.below(3_000)));
         }
         last.clone()

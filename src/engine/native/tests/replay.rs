@@ -94,7 +94,8 @@ fn simulated(seed: u64) -> TestSession {
 /// Returns the message in an answer.
 fn message(answer: &Answer) -> &str {
     match answer {
-        Answer::Done(message) | Answer::Refused { message, .. } => message,
+        Answer::Done(message) => message.as_str(),
+        Answer::Refused { message, .. } => message.as_str(),
         other => panic!("{other:?}"),
     }
 }

@@ -78,7 +78,7 @@ impl Trust {
         if self.certificates.len() == before {
             return Err(TlsError::Defective {
                 cert: path.to_owned(),
-                reason: "has no valid certificate in PEM format",
+                reason: "has no valid certificate in PEM format".into(),
             });
         }
         Ok(())

@@ -19,6 +19,7 @@ use xxhash_rust::xxh3::Xxh3;
 use super::state::ServerState;
 use crate::machine::Frozen;
 use crate::model::refusal::{RefusalCode, Refused};
+use crate::model::{Advice, message};
 use crate::node::FrozenState;
 use crate::raft::{Digest, SnapshotMeta};
 use crate::server::control::audit::AuditEntry;
@@ -74,7 +75,7 @@ impl ServerState {
             .is_some_and(|(owner, stream)| *owner != session && stream.is_active() && self.is_connected(*owner))
         {
             let why =
-                "another backup of this node is in progress: wait for it to finish, or choose another node with --via";
+                message!["another backup of this node is in progress: wait for it to finish", Advice::OrChooseNode];
             return Err(Refused::new(RefusalCode::NotReady, why));
         }
         let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
@@ -124,7 +125,7 @@ impl ServerState {
         found.map_or_else(
             || ControlReply::Refused {
                 code: RefusalCode::Invalid,
-                message: "this backup is no longer available: start a new one".to_owned(),
+                message: "this backup is no longer available: start a new one".into(),
             },
             ControlReply::Backup,
         )

@@ -123,7 +123,7 @@ impl ServerState {
             },
             ControlRequest::Translate(translation) => waiter.reply(match translation.translate(self.spec.commands) {
                 Ok(reply) => ControlReply::Client(ClientOutcome::Value { index: Index::ZERO, reply }),
-                Err(message) => ControlReply::Refused { code: RefusalCode::Invalid, message },
+                Err(message) => ControlReply::Refused { code: RefusalCode::Invalid, message: message.into() },
             }),
             ControlRequest::Journal => self.read_journal(waiter),
             ControlRequest::Report => self.spawn_reply(0, self.spec.node.report_now(), waiter),

@@ -154,7 +154,8 @@ impl<W> Requests<W> {
 
 fn size(reply: &ControlReply) -> usize {
     match reply {
-        ControlReply::Done(text) | ControlReply::Refused { message: text, .. } => text.len(),
+        ControlReply::Done(text) => text.len(),
+        ControlReply::Refused { message, .. } => message.len(),
         ControlReply::Client(outcome) => match outcome {
             ClientOutcome::Applied { reply, .. } | ClientOutcome::Value { reply, .. } => reply.len(),
             ClientOutcome::NotApplied { reason }

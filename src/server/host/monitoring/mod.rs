@@ -33,8 +33,8 @@ use tokio::time::{Instant, timeout};
 
 use super::service::HostedNode;
 use super::{CrashedHost, Host, HostError, MonitoringConfig, preflight};
-use crate::model::HaltCause;
 use crate::model::RunState;
+use crate::model::{HaltCause, Setting};
 use crate::node::ClientOutcome;
 use crate::node::driver::ClientRequest;
 use crate::server::control::live_tokens::LiveTokens;
@@ -123,8 +123,11 @@ impl MonitoringConfig {
         let Some(address) = &self.address else { return Ok(None) };
         let needs_tls = preflight::check_monitoring(address, node.spec.insecure, self.tls.is_some())?;
         let listener = Tcp.listen(address).await;
-        let listener =
-            listener.map_err(|source| HostError::Listen { address: address.to_owned(), flag: "--metrics", source })?;
+        let listener = listener.map_err(|source| HostError::Listen {
+            address: address.to_owned(),
+            setting: Setting::Metrics,
+            source,
+        })?;
         let server = Arc::new(Server {
             cluster: self.cluster.clone(),
             node: Arc::clone(node),

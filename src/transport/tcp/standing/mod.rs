@@ -41,6 +41,7 @@ use super::successors::{SuccessorId, Successors};
 use crate::model::lineage::{Ancestry, Lineage};
 use crate::model::provenance::{REFUSED_FILE, SUPERSEDED_FILE};
 use crate::model::succession::Sighting;
+use crate::model::{Advice, Setting, message};
 use crate::raft::{Message, NodeId, format_node_ids};
 use crate::transport::alarm::{AlarmKind, Problem};
 
@@ -182,26 +183,33 @@ impl State {
         let (kind, reason) = if self.refusals.excludes_node() {
             let accepted_by = format_node_ids(connected.iter().filter(|peer| !self.refusals.0.contains(peer)));
             let accepted = if accepted_by.is_empty() { accepted_by } else { format!(" (accepted by {accepted_by})") };
-            let reason = format!(
-                "its data directory is not the one known to {}{accepted}: if the others have a leader, use `member \
-                 replace`; if not, keep all data and see \"Refused nodes\" in docs/operating/backup.md",
-                format_node_ids(&self.refusals.0)
-            );
+            let refused_by = format_node_ids(&self.refusals.0);
+            let reason = message![
+                "its data directory is not the one known to {refused_by}{accepted}: if the others have a leader, ",
+                Advice::ReplaceMember,
+                "; if not, keep all data and see \"Refused nodes\" in docs/operating/backup.md"
+            ];
             (AlarmKind::DataDirectory, reason)
         } else if let Some(Sighting { address, .. }) = self.superseded_by() {
-            let reason =
-                format!("it has found a newer cluster at {address}, restored or recovered from its own: run `why`");
+            let reason = message![
+                "it has found a newer cluster at {address}, restored or recovered from its own: ",
+                Advice::AskWhy
+            ];
             (AlarmKind::Superseded { address }, reason)
         } else if !self.unmet.is_empty() {
-            let reason = format!(
-                "it is a new founder, and waits for {}: start every node in --peers, or run `why` if one is gone permanently",
-                format_node_ids(&self.unmet)
-            );
+            let unmet = format_node_ids(&self.unmet);
+            let reason = message![
+                "it is a new founder, and waits for {unmet}: start every node in ",
+                Setting::Peers,
+                ", or ",
+                Advice::AskWhy,
+                " if one is gone permanently"
+            ];
             (AlarmKind::Meeting { absent: self.unmet.iter().copied().collect() }, reason)
         } else {
             return None;
         };
-        Some(Problem::local(kind, format!("this node neither votes nor serves, because {reason}")))
+        Some(Problem::local(kind, message!["this node neither votes nor serves, because ", reason]))
     }
 }
 

@@ -232,7 +232,7 @@ impl Branches {
         };
         Some(match done {
             Ok(done) => Answer::Done(done),
-            Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, message: reason },
+            Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, message: reason.into() },
         })
     }
 
@@ -290,7 +290,7 @@ impl Branches {
         self.waiting = waiting.iter().copied().filter(|id| *id == current_request).collect();
         for id in waiting.into_iter().filter(|id| *id != current_request) {
             let reason = "the console switched branches before the operation finished".to_owned();
-            self.console.send(Observation::Answered { id, answer: Answer::TimedOut { message: reason } });
+            self.console.send(Observation::Answered { id, answer: Answer::TimedOut { message: reason.into() } });
         }
         self.update_scripts();
         let name = self.current.name.clone();

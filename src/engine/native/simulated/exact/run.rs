@@ -283,7 +283,7 @@ impl Run {
             inner.dispatch_events();
             match done {
                 Ok(done) => Answer::Done(done),
-                Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, message: reason },
+                Err(reason) => Answer::Refused { code: RefusalCode::OutOfBounds, message: reason.into() },
             }
         })
     }
