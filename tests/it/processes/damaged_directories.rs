@@ -287,8 +287,9 @@ fn sweep(form: Form, create: fn(&Path, &mut Ledger) -> Member) {
         let error = try_to_start(&member);
         if let Some(error) = &error {
             refused_starts += 1;
-            if let Some(remove) = quoted(error, "rm ") {
-                assert_eq!(finish(clean_command("sh").args(["-c", remove])).code, 0);
+            if let Some(remove) = quoted(error, "rm ").or_else(|| quoted(error, "raft-tui unblock ")) {
+                let remove = remove.replacen("raft-tui unblock", "\"$0\" unblock", 1);
+                assert_eq!(finish(clean_command("sh").args(["-c", &remove, PROGRAM])).code, 0);
                 assert_eq!(try_to_start(&member), None);
             } else {
                 command = quoted(error, "raft-tui recover ").expect(error);
