@@ -4,7 +4,8 @@
 //! less than an hour is repeated, with later times, until it lasts one.
 //!
 //! It needs Linux, `script` and GNU `time`. `RAFT_TUI_PROGRAM` selects another build of raft-tui, and
-//! `RAFT_TUI_BASELINE` adds an earlier release. `RECORDING_DIR` keeps the recordings for reuse.
+//! `RAFT_TUI_BASELINE` adds an earlier release. If that has another format, it needs a whole hour,
+//! because the repetition is written in the current one. `RECORDING_DIR` keeps the recordings for reuse.
 
 #![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 
@@ -16,12 +17,9 @@ use std::{env, fs, thread};
 
 use anyhow::{Context as _, Result, ensure};
 use raft_tui::recording::{Block, Record, Recording, SessionRecorder, TimedRecord};
-use raft_tui::util::codec;
 use raft_tui::util::time::ClusterDuration;
-use xxhash_rust::xxh3::xxh3_64;
 
 const HOUR_MS: u64 = 3_600_000;
-const FORMAT_2: &[u8] = b"raft-tui recording\n\x02\0";
 
 fn record(program: &str, file: &Path, length: Duration) -> Result<()> {
     let mut script = Command::new("script")
@@ -62,19 +60,8 @@ fn postpone(timed: &mut TimedRecord, ms: u64) {
     }
 }
 
-/// Encodes a block as release 0.2.0 does.
-fn format_2_block(times: [u64; 3], records: &[TimedRecord]) -> Result<Vec<u8>> {
-    let prefixed = |bytes: Vec<u8>| [&(bytes.len() as u32).to_le_bytes(), bytes.as_slice()].concat();
-    let records = records.iter().map(|record| codec::encode(record).map(prefixed)).collect::<Result<Vec<_>, _>>()?;
-    let rest =
-        [times.map(u64::to_le_bytes).concat(), prefixed(lz4_flex::block::compress_prepend_size(&records.concat()))]
-            .concat();
-    Ok([b"\x8bblock\r\n".as_slice(), &xxh3_64(&rest).to_le_bytes(), &rest].concat())
-}
-
-/// Repeats the part of a recording that is under load, in the same format.
+/// Repeats the part of a recording that is under load.
 fn extend_to_an_hour(file: &Path) -> Result<Vec<u8>> {
-    let is_format_2 = fs::read(file)?.starts_with(FORMAT_2);
     let blocks = Recording::open(file)?.recording.blocks;
     if blocks.last().is_some_and(|last| last.last_ms >= HOUR_MS) {
         return Ok(fs::read(file)?);
@@ -83,29 +70,19 @@ fn extend_to_an_hour(file: &Path) -> Result<Vec<u8>> {
     let Some(loaded @ [first, .., last]) = loaded else { anyhow::bail!("{} is too short", file.display()) };
     let period_ms = last.last_ms - first.first_ms;
     let mut decoded = loaded.iter().map(Block::records).collect::<Result<Vec<_>, _>>()?;
-    let mut bytes = if is_format_2 { [FORMAT_2, &[0]].concat() } else { Vec::new() };
     let mut recorder = SessionRecorder::new(usize::MAX);
     for ms in (0..HOUR_MS).step_by(period_ms as usize) {
-        for (block, records) in
+        for (_, records) in
             loaded.iter().zip(&mut decoded).filter(|(block, _)| block.first_ms + ms < first.first_ms + HOUR_MS)
         {
-            if is_format_2 {
-                bytes.extend(format_2_block(
-                    [block.first_ms + ms, block.last_ms + ms, block.last_at.as_micros() + ms * 1_000],
-                    records,
-                )?);
-            }
             for timed in records {
-                if !is_format_2 {
-                    recorder.record(timed.at_ms, timed.record.clone());
-                }
+                recorder.record(timed.at_ms, timed.record.clone());
                 postpone(timed, period_ms);
             }
         }
     }
-    if !is_format_2 {
-        recorder.recording().write_to(&mut bytes)?;
-    }
+    let mut bytes = Vec::new();
+    recorder.recording().write_to(&mut bytes)?;
     Ok(bytes)
 }
 

@@ -68,7 +68,7 @@ impl Failure {
             return Self::new(ErrorKind::from_code(cause.code), for_library(&cause.message));
         }
         let describe = |kind, node: &NodeView, verb: &str| match &node.run_state {
-            RunState::Unreachable { reason, .. } | RunState::Halted { reason } => {
+            RunState::Unreachable { reason, .. } | RunState::Halted { reason, .. } => {
                 Self::new(kind, format!("{} {verb}: {}", node.id, for_library(reason)))
             }
             _ => Self::new(kind, format!("{} {verb}", node.id)),

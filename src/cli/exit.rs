@@ -162,7 +162,7 @@ impl Exit {
             HaltReason::WrongStore | HaltReason::Removed => Self::WrongIdentity,
             HaltReason::Newer | HaltReason::Settings => Self::Configuration,
             HaltReason::Violation => Self::Violation,
-            HaltReason::Injected => Self::Success,
+            HaltReason::Injected | HaltReason::InjectedNoSpace => Self::Success,
         }
     }
 

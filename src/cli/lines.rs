@@ -27,7 +27,7 @@ use crate::node::ClientOutcome;
 use crate::raft::NodeId;
 use crate::tui::glyphs::{self, Glyphs};
 use crate::util::text::{clip, is_safe, utc};
-use crate::util::time::{ClusterDuration, UnixTime};
+use crate::util::time::UnixTime;
 use crate::util::units::{clock, counted};
 
 /// Each response repeats its command. The command is clipped to this many terminal cells.
@@ -100,8 +100,10 @@ impl LineFormat {
                         (Some(*node), Some(event.term.0), safe(&event.kind.to_string()))
                     }
                     ClusterEventKind::RunState { node, run_state } => (Some(*node), None, run_state.name().to_owned()),
-                    ClusterEventKind::Note { node, .. } => (Some(*node), None, "note".to_owned()),
-                    ClusterEventKind::Finding { node, kind, lasted: Some(_), .. }
+                    ClusterEventKind::Note { node, .. } | ClusterEventKind::ShuttingDown { node } => {
+                        (Some(*node), None, "note".to_owned())
+                    }
+                    ClusterEventKind::Finding { node, kind, ending: Some(_), .. }
                         if Kind::named(kind).is_some_and(|kind| kind.is(Trait::RunState)) =>
                     {
                         (*node, None, RunState::Running.name().to_owned())
@@ -120,9 +122,10 @@ impl LineFormat {
                     ClusterEventKind::Forecast { .. } => (None, None, "forecast".to_owned()),
                 };
                 let finding = match &cluster_event.kind {
-                    ClusterEventKind::Finding { kind, lasted, .. } => {
-                        Some(FindingChange { kind: safe(kind), lasted_us: lasted.map(ClusterDuration::as_micros) })
-                    }
+                    ClusterEventKind::Finding { kind, ending, .. } => Some(FindingChange {
+                        kind: safe(kind),
+                        lasted_us: ending.map(|ending| ending.lasted.as_micros()),
+                    }),
                     _ => None,
                 };
                 json(&Event {

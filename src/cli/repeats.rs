@@ -68,7 +68,8 @@ impl EventCollapser {
         let node = match &event.kind {
             ClusterEventKind::Node { node, .. }
             | ClusterEventKind::RunState { node, .. }
-            | ClusterEventKind::Note { node, .. } => Some(*node),
+            | ClusterEventKind::Note { node, .. }
+            | ClusterEventKind::ShuttingDown { node } => Some(*node),
             ClusterEventKind::Applied { .. }
             | ClusterEventKind::Faults { .. }
             | ClusterEventKind::Dropped { .. }

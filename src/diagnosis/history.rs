@@ -213,6 +213,13 @@ impl HistoryTracker {
         before.events.drain(..too_many);
     }
 
+    /// Takes the journals of a recorded view, if it has any.
+    pub(crate) fn adopt_journals(&mut self, journals: &Arc<JournalHistory>) {
+        if !journals.is_empty() {
+            Arc::make_mut(&mut self.past).journals = Arc::clone(journals);
+        }
+    }
+
     /// Records that a node keeps no journal, or runs a version without journals.
     pub(crate) fn mark_journal_missing(&mut self, node: NodeId) {
         if !self.past.journals.unknown.contains(&node) {

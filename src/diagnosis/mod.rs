@@ -48,6 +48,7 @@ pub(crate) use maintenance::{WorstFigures, describe_database, engine_warnings, u
 pub(crate) use member_changes::MemberChanges;
 pub use no_service::NoService;
 pub(crate) use outages::outage_cause;
+pub(crate) use reasons::elections::WARNING_WINDOW;
 pub(crate) use reasons::links::{MeasuredLink, Reachability, connected_groups, cut_off, link};
 pub use reasons::next_step::NextStep;
 pub(crate) use reasons::next_step::best_successor;

@@ -352,7 +352,7 @@ impl ProcessControl for LocalCluster {
                 log.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty()).filter(|_| status.code().is_some());
             let last = last.map_or_default(|line| format!(": {}", clip(&sanitize(line), 300)));
             let reason = format!("{} exited with {status}{last}", self.info.name);
-            self.processes.get_mut(&id)?.state = Some(RunState::Halted { reason: reason.into() });
+            self.processes.get_mut(&id)?.state = Some(RunState::Halted { reason: reason.into(), cause: None });
             Some((id, String::new()))
         });
         ended.collect()
@@ -377,8 +377,10 @@ impl ProcessControl for LocalCluster {
                 process.state = None;
             }
             Err(error) => {
-                process.state =
-                    Some(RunState::Halted { reason: format!("cannot start {}: {error}", self.info.name).into() });
+                process.state = Some(RunState::Halted {
+                    reason: format!("cannot start {}: {error}", self.info.name).into(),
+                    cause: None,
+                });
             }
         }
     }

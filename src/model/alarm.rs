@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::cause::Cause;
+use super::halt_reason::HaltReason;
 use super::succession::Succession;
 use crate::raft::NodeId;
 use crate::util::time::ClusterTime;
@@ -71,6 +72,8 @@ pub enum AlarmKind {
     Halted {
         #[serde(rename = "why")]
         reason: String,
+        #[serde(skip)]
+        cause: Option<HaltReason>,
     },
     /// A node halted on a safety violation.
     Violation { evidence: String },

@@ -28,6 +28,8 @@ pub struct ActiveFault {
     pub number: u64,
     /// The command that injected the fault.
     pub text: String,
+    #[serde(skip)]
+    pub kind: super::InjectedKind,
     /// The nodes that the fault affects.
     pub nodes: Vec<NodeId>,
     /// The delay added to each disk write, in cluster time. `operation::STALLED` blocks all
@@ -171,7 +173,7 @@ pub struct ClusterView {
     pub pace: Pace,
     /// Whether the cluster's clock is stopped.
     pub stopped: bool,
-    /// The rules of elections, if this console has chosen them. Recordings store them in `Record::Rules`.
+    /// The rules of elections, if this console has chosen them.
     #[serde(skip)]
     pub rules: Option<operation::ElectionRules>,
     /// The seed of this run.

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::cause::Cause;
 use crate::raft::NodeId;
 use crate::util::time::UnixTime;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     /// How far back the readings of earlier runs reach, or `None` if there are none.
     pub past: Option<Duration>,
     /// The resources that were measured on at least one member.
-    pub measured: Vec<&'static str>,
+    pub measured: Vec<String>,
     pub not_checked: Vec<String>,
     /// The part of `not_checked` that the user can change, and that no other message mentions.
     pub avoidable: Vec<String>,
@@ -27,7 +29,7 @@ pub struct Coverage {
 }
 
 /// A sign of a problem that needs more watching.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Suspicion {
     pub member: NodeId,
     pub cause: Cause,
@@ -36,7 +38,7 @@ pub struct Suspicion {
     pub is_faint: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Repeats {
     pub times: usize,
     pub within: Duration,

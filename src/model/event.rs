@@ -4,17 +4,11 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use super::incident::Bound;
 use super::native_report::RunState;
 use crate::raft::{Event, Index, MessageKind, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::duration;
-
-/// How a polled change begins if the member has become the leader, and what precedes its term. Recordings
-/// hold only this text, and replays read it.
-#[cfg(feature = "console")]
-pub(crate) const POLLED_LEADER: &str = "is the leader";
-#[cfg(feature = "console")]
-pub(crate) const POLLED_TERM: &str = " in term ";
 
 /// A numbered and timestamped event in a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +21,7 @@ pub struct ClusterEvent {
     pub kind: ClusterEventKind,
 }
 
-/// The kind of an event, with its details.
+/// The kind of an event, with its details. It is encoded by position, so new variants go at the end.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ClusterEventKind {
     /// A Raft protocol event on one node.
@@ -71,6 +65,8 @@ pub enum ClusterEventKind {
         /// A description of the change.
         #[serde(rename = "what")]
         message: String,
+        /// Whether the user has stopped, resumed or paced the clock. Otherwise a simulation reports something.
+        is_setting: bool,
     },
     /// A write outage ended at the time of this event. The session generates this event, not a node.
     Outage(OutagePhases),
@@ -84,11 +80,7 @@ pub enum ClusterEventKind {
         was_correct: Option<bool>,
     },
     /// A change that the console saw between two polls of a member.
-    Polled {
-        node: NodeId,
-        /// A description of the change, displayed after the member's name.
-        change: String,
-    },
+    Polled { node: NodeId, change: PolledChange },
     /// A finding began or ended. The session generates this event, not a node.
     Finding {
         /// The first member that the finding concerns.
@@ -96,9 +88,8 @@ pub enum ClusterEventKind {
         /// The kind of the finding, as in JSON output.
         kind: String,
         text: String,
-        /// How long the problem lasted, or `None` if it has just begun.
-        #[serde(rename = "lasted_us")]
-        lasted: Option<ClusterDuration>,
+        /// `None` if the problem has just begun.
+        ending: Option<Ending>,
     },
     /// No node has won the election of a term, and none can. The session generates this event.
     LostElection {
@@ -115,6 +106,36 @@ pub enum ClusterEventKind {
         at_least: Option<ClusterDuration>,
         cause: String,
     },
+    /// A node was asked to stop. Only its journal has this event.
+    ShuttingDown { node: NodeId },
+}
+
+/// What the console saw change between two polls of a member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PolledChange {
+    /// The member has become the leader. Some engines do not report terms.
+    Elected { term: Option<Term> },
+    /// Anything else, as it is displayed after the member's name.
+    Other(String),
+}
+
+impl fmt::Display for PolledChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Elected { term: Some(term) } => write!(f, "is the leader in term {term}"),
+            Self::Elected { term: None } => f.write_str("is the leader"),
+            Self::Other(text) => f.write_str(text),
+        }
+    }
+}
+
+/// How an incident has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ending {
+    pub lasted: ClusterDuration,
+    pub bound: Bound,
+    /// Whether a new process has ended it.
+    pub is_restart: bool,
 }
 
 /// The duration of a write outage and of its phases, in cluster time.

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 
 use super::client_outcome::ClientOutcome;
 use super::event::ClusterEvent;
+use super::incident::InjectedKind;
 use super::journal::JournalPart;
 use super::message::Message;
 use super::node_view::ConnectFailure;
@@ -112,6 +113,8 @@ pub struct Fault {
     pub number: u64,
     /// The command that injected the fault.
     pub text: String,
+    #[serde(skip)]
+    pub kind: InjectedKind,
     /// The network fault rules. A node ignores rules for links between other nodes.
     pub links: Vec<(Links, LinkRule)>,
     /// The delay added to each batch of disk writes, in cluster time. `u64::MAX` blocks all writes.
@@ -134,6 +137,8 @@ pub struct FaultView {
     pub number: u64,
     /// The command that injected the fault.
     pub text: String,
+    #[serde(skip)]
+    pub kind: InjectedKind,
     /// See [`Fault::disk_delay_us`].
     pub disk_delay_us: Option<u64>,
     pub disk_full: bool,

@@ -79,7 +79,7 @@ impl TimelineSample {
 }
 
 /// The events from before the session, merged from the nodes' journals.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalHistory {
     /// The journal events, oldest first.
     pub events: Vec<EarlierEvent>,
@@ -88,11 +88,20 @@ pub struct JournalHistory {
     /// The nodes that keep no journal or run a version without journals.
     pub unknown: Vec<NodeId>,
     /// The Unix times of each node's unplanned restarts, including those during the session.
+    #[serde(skip)]
     pub unplanned_restarts: BTreeMap<NodeId, Vec<UnixTime>>,
     /// The number of journal events that were lost or unreadable.
     pub missing: u64,
     /// What each node's journal ended with when it was last fetched.
+    #[serde(skip)]
     pub latest: BTreeMap<NodeId, Arc<JournalEnd>>,
+}
+
+impl JournalHistory {
+    /// Whether no node has answered the request for its journal yet.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.known.is_empty() && self.unknown.is_empty()
+    }
 }
 
 /// The newest events of one node's journal. Times are by the local clock.
@@ -104,7 +113,7 @@ pub struct JournalEnd {
 }
 
 /// A journal event from before the session.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EarlierEvent {
     /// The time between the event and the start of the session.
     pub before_start: Duration,
@@ -209,8 +218,8 @@ pub struct ClusterHistory {
 }
 
 impl ClusterHistory {
-    /// Returns what a recording stores with a view, or `None` if no session has tracked the history.
-    pub(crate) fn for_recording(&self) -> Option<StatusHistory> {
+    /// Returns what the status depends on, or `None` if no session has tracked the history.
+    pub(crate) fn for_status(&self) -> Option<StatusHistory> {
         let recent = self.leaders.iter().rev().take(RECENT_TERMS as usize);
         self.recorded.clone().or_else(|| {
             self.current_sample.map(|_| StatusHistory {

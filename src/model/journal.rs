@@ -3,14 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::event::ClusterEventKind;
-use super::native_report::{HaltCause, RunState};
+use super::native_report::RunState;
 use crate::raft::{EventKind, NodeId};
-
-/// The note that ends a run which was asked to stop. Released nodes write this text.
-pub(crate) const SHUTDOWN_NOTE: &str = "it is shutting down on request";
-
-/// The note with which recordings up to release 0.7.0 say that a node in another process is back.
-pub(crate) const RESTART_NOTE: &str = "has been started again";
 
 /// One event in a node's journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,11 +31,6 @@ pub struct JournalPart {
     pub missing: u64,
 }
 
-/// Whether an event is the note with which `id` ends a run that was asked to stop.
-pub(crate) fn is_shutdown(kind: &ClusterEventKind, id: NodeId) -> bool {
-    matches!(kind, ClusterEventKind::Note { node, note } if *node == id && note == SHUTDOWN_NOTE)
-}
-
 /// Returns the times of the restarts of `id` that followed neither a requested stop nor an injected
 /// fault. `events` are those of a journal, oldest first, each with its time.
 pub(crate) fn unplanned_restarts<'a, T>(id: NodeId, events: impl Iterator<Item = (&'a ClusterEventKind, T)>) -> Vec<T> {
@@ -49,13 +38,13 @@ pub(crate) fn unplanned_restarts<'a, T>(id: NodeId, events: impl Iterator<Item =
     let mut is_planned = false;
     for (kind, time) in events {
         match kind {
-            _ if is_shutdown(kind, id) => is_planned = true,
+            ClusterEventKind::ShuttingDown { node } if *node == id => is_planned = true,
             // A node can record its own crash only if it was asked to crash.
             ClusterEventKind::RunState { node, run_state: RunState::Crashed { .. } } if *node == id => {
                 is_planned = true;
             }
             ClusterEventKind::RunState { node, run_state: halted @ RunState::Halted { .. } } if *node == id => {
-                is_planned = halted.has_halted_for(HaltCause::InjectedFault);
+                is_planned = halted.is_halted_by_fault();
             }
             ClusterEventKind::Node { node, event }
                 if *node == id
@@ -83,7 +72,7 @@ pub(crate) const fn is_milestone(kind: &ClusterEventKind) -> bool {
                 RunState::Halted { .. } | RunState::Crashed { .. } | RunState::Paused | RunState::Sealed
             )
         }
-        ClusterEventKind::Note { .. } | ClusterEventKind::Faults { .. } => true,
+        ClusterEventKind::Note { .. } | ClusterEventKind::ShuttingDown { .. } | ClusterEventKind::Faults { .. } => true,
         ClusterEventKind::Applied { .. }
         | ClusterEventKind::Dropped { .. }
         | ClusterEventKind::Clock { .. }

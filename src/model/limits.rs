@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::util::time::ClusterDuration;
 
 /// The values above which a figure is a warning, or critical.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Bounds<T> {
     pub warning: Option<T>,
     pub critical: Option<T>,
@@ -17,7 +19,7 @@ impl<T: Copy> Bounds<T> {
     }
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// The number of members that the cluster should have.
     pub members: Option<u64>,

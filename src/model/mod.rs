@@ -23,6 +23,7 @@
 //! | chain | a fingerprint of the log up to an entry | hash |
 //! | safety panel | the console's view of each Raft safety property in a running cluster: `ok`, `VIOLATED` or `unknown` | |
 //! | round | a broadcast of heartbeats, numbered by the leader, that confirms reads | |
+//! | fact | a field that travels beside its struct, under a tag (`facts.rs`) | |
 //! | probe | a packet that a node sends to each peer once per second to measure the link; not a Raft message. A drill's probe is its test client, and a health probe is Kubernetes's. | ping |
 //! | event | something that happened in a node | log line |
 //! | message | a Raft RPC | event |
@@ -79,11 +80,13 @@ mod data_sample;
 pub mod engine_info;
 pub mod event;
 pub mod exchange;
+mod facts;
 pub(crate) mod faults;
 mod figures;
 pub mod forecast;
 pub mod grammar;
 pub(crate) mod growth;
+mod halt_reason;
 pub(crate) mod hindrance;
 pub mod history;
 pub mod impact;
@@ -100,6 +103,7 @@ mod metrics;
 pub mod narrate;
 pub mod native_report;
 pub mod node_view;
+pub(crate) mod old_wording;
 pub mod operation;
 pub mod origin;
 mod pace;
@@ -131,7 +135,7 @@ pub use client_outcome::{ClientOutcome, FailureReason};
 pub use cluster_view::{ActiveFault, ClientsView, ClusterView, Hosting, LinkState, LoadView, SessionMode, SessionView};
 pub use data_sample::DataSample;
 pub use engine_info::{EngineInfo, Procedure, Repair};
-pub use event::{ClusterEvent, ClusterEventKind, OutagePhases};
+pub use event::{ClusterEvent, ClusterEventKind, Ending, OutagePhases, PolledChange};
 pub use faults::{MessagePattern, Rules};
 pub(crate) use figures::Unit;
 pub use figures::{Figure, Figures};
@@ -139,18 +143,18 @@ pub use forecast::{
     EntriesAtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation, ForecastLog, ForecastScore,
     InconclusiveReason, ObservedOutcome, PastForecast,
 };
+pub use halt_reason::HaltReason;
 pub use history::{
     ClusterHistory, EarlierEvent, Interruption, JournalEnd, JournalHistory, LoggedOutage, LoneCandidate, PastLeader,
     PeakLag, Return, TimelineSample, VerdictKind,
 };
-pub use incident::{Bound, FaultKind, Incident};
+pub use incident::{Bound, FaultKind, Incident, InjectedKind};
 pub use limits::{Bounds, Limits};
 pub use log_entry::{EntryContent, LogEntry};
 pub(crate) use member_plan::MemberPlan;
 pub use message::Message;
 pub(crate) use message::message;
 pub use metrics::{ClockOffset, Dropped, Latency, LinkMeasurements, LogFacts, Metrics, ProbeCounts, ProbeLoss};
-pub(crate) use native_report::HaltCause;
 pub use native_report::{Delays, DiskSpace, NativeReport, NodeEnvironment, PeerTraffic, RunState, Traffic};
 pub(crate) use node_view::STALE_AGE;
 pub use node_view::{

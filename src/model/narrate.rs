@@ -58,7 +58,8 @@ pub(crate) fn severity(cluster_event: &ClusterEvent) -> Severity {
             ..
         }
         | ClusterEventKind::Note { .. }
-        | ClusterEventKind::Finding { lasted: None, .. }
+        | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::Finding { ending: None, .. }
         | ClusterEventKind::Forecast { was_correct: Some(false), .. }
         | ClusterEventKind::LeaderGone { .. }
         | ClusterEventKind::LostElection { .. }
@@ -105,7 +106,7 @@ fn event_severity(kind: &EventKind) -> Severity {
 /// Describes an event without a timestamp. Returns `None` for events that are not displayed.
 pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
     match &cluster_event.kind {
-        ClusterEventKind::Node { node, event } => is_displayed(event).then(|| describe_raft_event(*node, event)),
+        ClusterEventKind::Node { node, event } => is_displayed(event).then(|| with_reference(*node, event)),
         ClusterEventKind::RunState { node, run_state } => match run_state {
             // The end of the incident, or the more detailed `Started` event, is displayed instead.
             RunState::Connecting | RunState::Starting | RunState::Running => None,
@@ -116,16 +117,19 @@ pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
                 Some(format!("{node} is unreachable and may or may not be running: {}", safe(reason)))
             }
             RunState::Crashed { .. } => Some(format!("{node} crashed: any data not synced to disk is lost")),
-            RunState::Halted { reason } => Some(format!("{node} halts: {}", safe(reason))),
+            RunState::Halted { reason, .. } => Some(format!("{node} halts: {}", safe(reason))),
         },
         ClusterEventKind::Note { node, note } => Some(format!("{node}: {}", safe(note))),
+        ClusterEventKind::ShuttingDown { node } => Some(format!("{node}: it is shutting down on request")),
         ClusterEventKind::Finding { text, .. } => Some(safe(text)),
-        ClusterEventKind::Polled { node, change } => Some(format!("{node} {} (seen between two polls)", safe(change))),
+        ClusterEventKind::Polled { node, change } => {
+            Some(format!("{node} {} (seen between two polls)", safe(&change.to_string())))
+        }
         ClusterEventKind::Applied { node, index, command, .. } => {
             Some(format!("{node} applies entry {index}: {}", quote(command)))
         }
         ClusterEventKind::Faults { message } => Some(format!("by the operator: {}", safe(message))),
-        ClusterEventKind::Clock { message } | ClusterEventKind::Forecast { message, .. } => Some(safe(message)),
+        ClusterEventKind::Clock { message, .. } | ClusterEventKind::Forecast { message, .. } => Some(safe(message)),
         ClusterEventKind::LostElection { term, votes, needed } => Some(describe_lost_election(*term, votes, *needed)),
         ClusterEventKind::LeaderGone { at_least, cause } => {
             Some(format!("{}: {}", describe_leaderless(*at_least), safe(cause)))
@@ -240,18 +244,6 @@ pub(crate) fn describe_leader(view: &ClusterView) -> String {
     }
 }
 
-/// The event texts for the operations `stop`, `resume` and `pace`, in that order. `CLOCK_PACE` is
-/// only the start of its text.
-pub(crate) const CLOCK_STOPPED: &str = "the cluster's clock is stopped";
-pub(crate) const CLOCK_RUNS: &str = "the cluster's clock runs";
-pub(crate) const CLOCK_PACE: &str = "cluster time runs at";
-
-/// Whether a clock event only reports `stop`, `resume` or `pace`. This matches on the text, because
-/// recordings store nothing else about the event.
-pub(crate) fn is_clock_setting(text: &str) -> bool {
-    [CLOCK_STOPPED, CLOCK_RUNS, CLOCK_PACE].iter().any(|start| text.starts_with(start))
-}
-
 /// The message for a command whose client session has expired.
 pub(crate) const SESSION_EXPIRED: &str =
     "the client's session has expired; the command may have been applied: read to find out";
@@ -301,8 +293,47 @@ fn quote(text: &str) -> String {
     if shown == safe { safe } else { format!("{shown} ({} bytes)", text.len()) }
 }
 
-/// Describes a Raft event for the event log.
-fn describe_raft_event(node: NodeId, event: &Event) -> String {
+/// Describes a Raft event, and cites the part of the paper or the thesis that explains it.
+fn with_reference(node: NodeId, event: &Event) -> String {
+    let text = describe_raft_event(node, event);
+    match reference(&event.kind) {
+        Some(reference) => format!("{text} ({reference})"),
+        None => text,
+    }
+}
+
+fn reference(kind: &EventKind) -> Option<&'static str> {
+    Some(match kind {
+        EventKind::BecameFollower { leader: None }
+        | EventKind::SteppedDown { why: StepDownReason::HigherTerm }
+        | EventKind::VoteRefused { why: VoteRefusal::OldTerm, .. } => "§5.1",
+        EventKind::ElectionTimeout { .. }
+        | EventKind::BecameCandidate
+        | EventKind::BecameLeader
+        | EventKind::Voted { .. }
+        | EventKind::SteppedDown { why: StepDownReason::LeaderExists }
+        | EventKind::VoteRefused { why: VoteRefusal::AlreadyVoted(_), .. } => "§5.2",
+        EventKind::Committed { .. } | EventKind::PeerRejected { .. } | EventKind::Truncated { .. } => "§5.3",
+        EventKind::VoteRefused { why: VoteRefusal::LogBehind, .. } => "§5.4.1",
+        EventKind::StateDisputed { .. } => "§5.4.3",
+        EventKind::PeerMode { mode: ProgressMode::Snapshot, .. }
+        | EventKind::SnapshotTaken { size_bytes: 0, .. }
+        | EventKind::SnapshotReceived { .. }
+        | EventKind::SnapshotInstalled { .. }
+        | EventKind::Compacted { .. } => "§7",
+        EventKind::TransferStarted { .. } | EventKind::SteppedDown { why: StepDownReason::HandedOver } => "thesis 3.10",
+        EventKind::MembersChanged { configuration } if configuration.is_joint() => "thesis 4.3",
+        EventKind::MembersChanged { .. } => "thesis 4.1",
+        EventKind::Removed { .. } | EventKind::SteppedDown { why: StepDownReason::NotAVoter } => "thesis 4.2.2",
+        EventKind::VoteRefused { why: VoteRefusal::HearsLeader(_), .. } => "thesis 4.2.3",
+        EventKind::SteppedDown { why: StepDownReason::LostQuorum } => "thesis 6.2",
+        EventKind::VoteRefused { why: VoteRefusal::JustStarted, .. } => "thesis 6.4.1",
+        _ => return None,
+    })
+}
+
+/// Describes a Raft event, without its reference.
+pub(crate) fn describe_raft_event(node: NodeId, event: &Event) -> String {
     let term = event.term;
     match &event.kind {
         EventKind::Started { epoch, last, snapshot, quarantined } => {
@@ -311,38 +342,35 @@ fn describe_raft_event(node: NodeId, event: &Event) -> String {
             format!("{node} starts{epoch} in term {term} with {}{warning}", describe_log(*last, *snapshot))
         }
         EventKind::ElectionTimeout { waited_ticks } => {
-            format!(
-                "{node} received no heartbeat for {}: its election timeout expired (§5.2)",
-                duration(*waited_ticks * TICK)
-            )
+            format!("{node} received no heartbeat for {}: its election timeout expired", duration(*waited_ticks * TICK))
         }
         EventKind::BecamePreCandidate { campaign_term } => {
             format!(
                 "{node} asks whether it could win term {campaign_term} before it starts an election (pre-vote, thesis 9.6)"
             )
         }
-        EventKind::BecameCandidate => format!("{node} starts an election for term {term} and asks for votes (§5.2)"),
+        EventKind::BecameCandidate => format!("{node} starts an election for term {term} and asks for votes"),
         EventKind::VoteCounted { from, have, need, .. } => {
             let voter = if node == *from { "its own".into() } else { format!("{from} voted for it") };
             format!("{node} has {have} of the {need} votes it needs for term {term}: {voter}")
         }
-        EventKind::BecameLeader => format!("{node} leads term {term}: a majority voted for it (§5.2)"),
+        EventKind::BecameLeader => format!("{node} leads term {term}: a majority voted for it"),
         EventKind::BecameFollower { leader: Some(leader) } => format!("{node} follows {leader} in term {term}"),
-        EventKind::BecameFollower { leader: None } => format!("{node} is in term {term} and waits for a leader (§5.1)"),
+        EventKind::BecameFollower { leader: None } => format!("{node} is in term {term} and waits for a leader"),
         EventKind::SteppedDown { why: reason } => stepped_down(node, event, *reason),
         EventKind::Voted { candidate } => {
-            format!("{node} votes for {} in term {term} (§5.2)", self_or(node, *candidate))
+            format!("{node} votes for {} in term {term}", self_or(node, *candidate))
         }
         EventKind::VoteRefused { candidate, pre, why: reason } => refused(node, event, *candidate, *pre, *reason),
         EventKind::Truncated { from, to } => truncated(node, *from, *to),
         EventKind::Committed { index } => {
-            format!("{node} commits up to entry {index}: a majority holds it on disk (§5.3)")
+            format!("{node} commits up to entry {index}: a majority holds it on disk")
         }
         EventKind::PeerRejected { peer, next } => {
-            format!("{node} finds that {peer}'s log differs from its own, and tries again from entry {next} (§5.3)")
+            format!("{node} finds that {peer}'s log differs from its own, and tries again from entry {next}")
         }
         EventKind::PeerMode { peer, mode: ProgressMode::Snapshot } => {
-            format!("{node} sends {peer} a snapshot: its log no longer has the entries that {peer} needs (§7)")
+            format!("{node} sends {peer} a snapshot: its log no longer has the entries that {peer} needs")
         }
         EventKind::PeerRestarted { peer, epoch } => {
             format!("{node} sees that {peer} has restarted (epoch {epoch})")
@@ -352,19 +380,19 @@ fn describe_raft_event(node: NodeId, event: &Event) -> String {
         }
         // Traces do not state the size.
         EventKind::SnapshotTaken { last, size_bytes: 0 } => {
-            format!("{node} has written a snapshot of its state at entry {} (§7)", last.index)
+            format!("{node} has written a snapshot of its state at entry {}", last.index)
         }
         EventKind::SnapshotTaken { last, size_bytes } => {
             format!("{node} has written a snapshot of its state at entry {} ({}, §7)", last.index, size(*size_bytes))
         }
         EventKind::SnapshotReceived { last } => {
-            format!("{node} has received the whole snapshot up to entry {} and writes it to its disk (§7)", last.index)
+            format!("{node} has received the whole snapshot up to entry {} and writes it to its disk", last.index)
         }
         EventKind::SnapshotInstalled { last } => {
-            format!("{node} has replaced its log and its state with the snapshot up to entry {} (§7)", last.index)
+            format!("{node} has replaced its log and its state with the snapshot up to entry {}", last.index)
         }
         EventKind::Compacted { first } => {
-            format!("{node} removes its log before entry {first}: the snapshot covers it (§7)")
+            format!("{node} removes its log before entry {first}: the snapshot covers it")
         }
         EventKind::Ignored { from, message, why: reason } => ignored(node, *from, *message, *reason),
         kind => describe_rare_event(node, kind),
@@ -384,19 +412,17 @@ fn describe_rare_event(node: NodeId, kind: &EventKind) -> String {
         }
         EventKind::MembersChanged { configuration } => members_changed(node, configuration),
         EventKind::Removed { index } => {
-            format!("{node} was removed from the cluster by entry {index}: it no longer takes part (thesis 4.2.2)")
+            format!("{node} was removed from the cluster by entry {index}: it no longer takes part")
         }
         EventKind::SnapshotDamaged { last } => {
             format!("{node} finds that its snapshot at entry {} is damaged, and takes a new snapshot", last.index)
         }
         EventKind::TransferStarted { to } => {
-            format!("{node} transfers leadership to {to}; new commands wait for the transfer (thesis 3.10)")
+            format!("{node} transfers leadership to {to}; new commands wait for the transfer")
         }
         EventKind::TransferFailed { to } => format!("{node}: the leadership transfer to {to} timed out"),
         EventKind::StateDisputed { index } => {
-            format!(
-                "the state of {node} differs from its leader's after entry {index}: the minority will stop (§5.4.3)"
-            )
+            format!("the state of {node} differs from its leader's after entry {index}: the minority will stop")
         }
         EventKind::Violated { evidence } => format!("{node} stops: safety violation: {}", safe(evidence)),
         kind => safe(&kind.to_string()),
@@ -416,9 +442,9 @@ fn members_changed(node: NodeId, configuration: &Configuration) -> String {
     };
     if configuration.is_joint() {
         let before = list(configuration.outgoing());
-        return format!("{node} needs two majorities now: of {before} and of {voters}{learners} (thesis 4.3)");
+        return format!("{node} needs two majorities now: of {before} and of {voters}{learners}");
     }
-    format!("{node} now uses these voters: {voters}{learners} (thesis 4.1)")
+    format!("{node} now uses these voters: {voters}{learners}")
 }
 
 fn describe_log(last: LogPosition, snapshot: Index) -> String {
@@ -431,9 +457,9 @@ fn describe_log(last: LogPosition, snapshot: Index) -> String {
 
 fn truncated(node: NodeId, from: Index, to: Index) -> String {
     if from == to {
-        format!("{node} removes entry {from}, which conflicts with its leader's log (§5.3)")
+        format!("{node} removes entry {from}, which conflicts with its leader's log")
     } else {
-        format!("{node} removes entries {from}..{to}, which conflict with its leader's log (§5.3)")
+        format!("{node} removes entries {from}..{to}, which conflict with its leader's log")
     }
 }
 
@@ -471,23 +497,23 @@ const fn is_vote_request(cause: Cause) -> bool {
 fn stepped_down(node: NodeId, event: &Event, reason: StepDownReason) -> String {
     let term = event.term;
     match reason {
-        StepDownReason::HigherTerm => format!("{node} steps down: it saw the newer term {term} (§5.1)"),
+        StepDownReason::HigherTerm => format!("{node} steps down: it saw the newer term {term}"),
         StepDownReason::LostQuorum => {
-            format!("{node} steps down: no majority responded within an election timeout (thesis 6.2)")
+            format!("{node} steps down: no majority responded within an election timeout")
         }
         StepDownReason::DiskStalled => {
             format!("{node} steps down: its disk is not responding, and the other nodes form a majority")
         }
-        StepDownReason::HandedOver => format!("{node} steps down: it has transferred leadership (thesis 3.10)"),
+        StepDownReason::HandedOver => format!("{node} steps down: it has transferred leadership"),
         StepDownReason::NotAVoter => {
-            format!("{node} steps down: it is no longer a voter in the committed configuration (thesis 4.2.2)")
+            format!("{node} steps down: it is no longer a voter in the committed configuration")
         }
         StepDownReason::LeaderExists => {
             let leader = match event.cause {
                 Cause::Message { from, .. } => from.to_string(),
                 Cause::Boot | Cause::Tick | Cause::Client(_) | Cause::Disk { .. } | Cause::Machine => "another".into(),
             };
-            format!("{node} gives up its election: {leader} leads term {term} (§5.2)")
+            format!("{node} gives up its election: {leader} leads term {term}")
         }
     }
 }
@@ -495,13 +521,13 @@ fn stepped_down(node: NodeId, event: &Event, reason: StepDownReason) -> String {
 fn refused(node: NodeId, event: &Event, candidate: NodeId, pre: bool, cause: VoteRefusal) -> String {
     let term = event.term;
     let reason = match cause {
-        VoteRefusal::OldTerm => format!("the request is from a term before {term} (§5.1)"),
-        VoteRefusal::AlreadyVoted(other) => format!("it has voted for {} in term {term} (§5.2)", self_or(node, other)),
-        VoteRefusal::LogBehind => "its own log is newer (§5.4.1)".into(),
-        VoteRefusal::HearsLeader(leader) if leader == node => "it is the leader itself (thesis 4.2.3)".into(),
-        VoteRefusal::HearsLeader(leader) => format!("it is still in contact with its leader {leader} (thesis 4.2.3)"),
+        VoteRefusal::OldTerm => format!("the request is from a term before {term}"),
+        VoteRefusal::AlreadyVoted(other) => format!("it has voted for {} in term {term}", self_or(node, other)),
+        VoteRefusal::LogBehind => "its own log is newer".into(),
+        VoteRefusal::HearsLeader(leader) if leader == node => "it is the leader itself".into(),
+        VoteRefusal::HearsLeader(leader) => format!("it is still in contact with its leader {leader}"),
         VoteRefusal::Quarantined => "it may have lost part of its log".into(),
-        VoteRefusal::JustStarted => "it has just started, and a leader may still hold a lease (thesis 6.4.1)".into(),
+        VoteRefusal::JustStarted => "it has just started, and a leader may still hold a lease".into(),
     };
     let text = if pre { "pre-vote" } else { "vote" };
     format!("{node} refuses {candidate} its {text}: {reason}")

@@ -4,28 +4,12 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::halt_reason::HaltReason;
 use super::message::Message;
 use super::metrics::{Dropped, LinkMeasurements, LogFacts, Metrics};
 use crate::raft::status::Status;
 use crate::raft::{NodeId, Ticks};
 use crate::util::time::RealTime;
-
-/// What can be known about the cause of a halt. A disk that a fault has filled is both.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum HaltCause {
-    InjectedFault,
-    DiskFull,
-}
-
-impl HaltCause {
-    /// Returns the phrase in a node's reason. Released nodes send these, so they must never change.
-    pub(crate) const fn phrase(self) -> &'static str {
-        match self {
-            Self::InjectedFault => "injected fault: ",
-            Self::DiskFull => "the disk is full",
-        }
-    }
-}
 
 /// The lifecycle state of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +32,9 @@ pub enum RunState {
         /// A description of the error and how to fix it.
         #[serde(rename = "why")]
         reason: Message,
+        /// `None` if the node has not said.
+        #[serde(skip)]
+        cause: Option<HaltReason>,
     },
     /// The node does not respond, and may or may not be running.
     Unreachable {
@@ -65,13 +52,13 @@ pub enum RunState {
 }
 
 impl RunState {
-    /// The reason of `Unreachable` where a trace or a log says nothing about a node.
-    pub(crate) const NOT_RECORDED: &str = "nothing was recorded for this time";
+    /// Returns why the node has halted, if it has and that is known.
+    pub(crate) const fn halt_cause(&self) -> Option<HaltReason> {
+        if let Self::Halted { cause, .. } = self { *cause } else { None }
+    }
 
-    /// Whether the node has halted for this cause. The protocol and the journal have only the text
-    /// of the reason, and nothing else reads it.
-    pub(crate) fn has_halted_for(&self, cause: HaltCause) -> bool {
-        matches!(self, Self::Halted { reason } if reason.contains(cause.phrase()))
+    pub(crate) fn is_halted_by_fault(&self) -> bool {
+        self.halt_cause().is_some_and(HaltReason::is_injected)
     }
 
     /// Returns the name used in text and JSON output.
@@ -103,6 +90,9 @@ pub struct NativeReport {
     pub metrics: Metrics,
     /// Descriptions of the repairs made when the node opened its storage.
     pub notes: Vec<String>,
+    /// What the node found damaged then, if anything.
+    #[serde(skip)]
+    pub damage: Option<String>,
     /// The node's network counters since it started.
     pub traffic: Option<Traffic>,
     /// Log hashes and acknowledgments, which the safety checks compare across nodes.

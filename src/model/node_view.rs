@@ -113,7 +113,7 @@ pub struct Vitals {
     pub pre_vote: Option<bool>,
     /// The polling status, or `None` if the member streams its state.
     pub polling: Option<Polling>,
-    /// The engine's own figures. Recordings store them separately, as `Record::Figures`.
+    /// The engine's own figures.
     #[serde(skip)]
     pub figures: Figures,
 }
@@ -233,7 +233,7 @@ pub struct MemberLabel {
     /// The configured peer address of a member that was added but has never joined.
     #[serde(rename = "awaited_at")]
     pub pending_address: Option<String>,
-    /// The member's ID and name as the server sent them. They are not sanitized and not recorded.
+    /// The member's ID and name as the server sent them. They are not sanitized.
     #[serde(skip)]
     pub verbatim: Option<(String, String)>,
 }
@@ -287,7 +287,7 @@ impl ConnectFailure {
 /// Information about the console's connection to a node in another process.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConnectionInfo {
-    /// Whether the process waits for a restart. Recordings do not have it, because nothing can be restarted there.
+    /// Whether the process waits for a restart.
     #[serde(skip)]
     pub is_waiting: bool,
     /// The ID of a process that the console has started. Recordings omit it.
@@ -310,11 +310,10 @@ pub struct ConnectionInfo {
     pub chaos: Option<bool>,
     /// The last connection error, while the node is unreachable.
     pub failure: Option<ConnectFailure>,
-    /// What the peers report about the node. Recordings store this separately, as
-    /// `Record::Indirect`.
+    /// What the peers report about the node.
     #[serde(skip)]
     pub indirect: IndirectEvidence,
-    /// What is wrong with the node's pod, if the console lists pods. Recordings omit it.
+    /// What is wrong with the node's pod, if the console lists pods.
     #[serde(skip)]
     pub pod: Option<super::PodTrouble>,
 }
@@ -383,9 +382,12 @@ pub struct NodeView {
     pub sent: Vec<SentMessage>,
     /// The newest log entries, or empty if the node does not report them.
     pub tail: Arc<[LogEntry]>,
-    /// A few keys of the node's data, if it reports them. Recordings store them in `Record::Data`.
+    /// A few keys of the node's data, if it reports them.
     #[serde(skip)]
     pub data: Option<super::DataSample>,
+    /// Whether the node is `Unreachable` only because a trace or a log says nothing about this time.
+    #[serde(skip)]
+    pub is_unrecorded: bool,
     /// The cluster time of the node's last report, measured from that node's own start.
     #[serde(rename = "reported_us")]
     pub reported_at: ClusterTime,
@@ -470,6 +472,7 @@ impl NodeView {
             sent: Vec::new(),
             tail: Arc::default(),
             data: None,
+            is_unrecorded: false,
             reported_at: ClusterTime::ZERO,
             native: None,
         }

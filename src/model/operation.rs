@@ -301,6 +301,12 @@ pub enum Operation {
     Quit,
 }
 
+impl Operation {
+    pub(crate) const fn changes_clock(&self) -> bool {
+        matches!(self, Self::Stop | Self::Resume | Self::Pace(_))
+    }
+}
+
 /// An access level for a remote cluster. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Access {

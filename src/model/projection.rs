@@ -6,6 +6,7 @@ use super::cluster_view::{ActiveFault, ClusterView, LinkState};
 use super::faults::Rules;
 use super::impact::{self, CUT};
 use super::member_plan::MemberPlan;
+use super::message::Message;
 use super::native_report::RunState;
 use super::node_view::NodeView;
 use super::operation::{LinkRule, Links, Operation, Target};
@@ -42,7 +43,7 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
         }),
         Operation::FillDisk(target) | Operation::FailDisk(target) => change(&mut projected, *target, &|node| {
             if node.is_running() {
-                node.run_state = RunState::Halted { reason: "".into() };
+                node.run_state = RunState::Halted { reason: Message::default(), cause: None };
                 node.set_waiting(true);
             }
         }),

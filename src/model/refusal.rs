@@ -62,7 +62,7 @@ pub enum RefusalCode {
 }
 
 /// Why no member serves a session any more, although nodes answer at its addresses.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lockout {
     /// `OtherCluster` or `AccessDenied`.
     pub code: RefusalCode,

@@ -166,7 +166,7 @@ async fn run_node<A: Responder>(
             return ended;
         }
     };
-    let Opened { recovered, remembered, store, notes, snapshots, state } = opened;
+    let Opened { recovered, remembered, store, notes, damage, snapshots, state } = opened;
     let epoch = recovered.epoch;
     let id = spec.options.id;
     let now = spec.clock.now();
@@ -209,6 +209,7 @@ async fn run_node<A: Responder>(
         reported_at: None,
         has_unreported_changes: false,
         notes,
+        damage,
         tracer,
         disk_watch: DiskWatch::new(Instant::now()),
         slow_write_reported_at: None,
@@ -239,11 +240,8 @@ fn job_input(job: JobResult) -> Result<NodeInput, ExitReason> {
     }
 }
 
-/// When a node panics, its halt message starts with this text.
-pub(crate) const FAILED_ASSERTION: &str = "an assertion of this node failed";
-
 fn failed_assertion(message: &str) -> ExitReason {
-    ExitReason::Halted(format!("{FAILED_ASSERTION}: {message}"), HaltReason::Violation)
+    ExitReason::Halted(format!("an assertion of this node failed: {message}"), HaltReason::Violation)
 }
 
 struct Driver<A> {
@@ -278,6 +276,7 @@ struct Driver<A> {
     reported_at: Option<Instant>,
     has_unreported_changes: bool,
     notes: Arc<[String]>,
+    damage: Option<String>,
     tracer: Option<Tracer>,
     disk_watch: DiskWatch,
     /// The time at which a slow write was last reported.
@@ -457,9 +456,7 @@ impl<A: Responder> Driver<A> {
             DiskReply::Failed(error) => {
                 Err(ExitReason::Halted(error.to_string(), HaltReason::from_storage_error(&error)))
             }
-            DiskReply::Opened(..) => {
-                Err(ExitReason::Halted("the store was opened twice".into(), HaltReason::Violation))
-            }
+            DiskReply::Opened(_) => Err(ExitReason::Halted("the store was opened twice".into(), HaltReason::Violation)),
         }
     }
 
@@ -693,6 +690,7 @@ impl<A: Responder> Driver<A> {
     fn publish_with(&mut self, halt: Option<(Message, HaltReason)>) {
         let now = self.clock.now();
         let mut status = self.node.status();
+        let violation = status.halted.clone();
         if let Some((message, HaltReason::Violation)) = &halt {
             status.halted.get_or_insert_with(|| message.to_string());
         }
@@ -720,6 +718,8 @@ impl<A: Responder> Driver<A> {
             data,
             histograms,
             notes,
+            damage: self.damage.clone(),
+            violation,
             alarms,
             sizes,
             hindered: self.node.hindered_nodes(),

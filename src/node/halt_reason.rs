@@ -1,60 +1,16 @@
-//! The categories of reasons for which a node halts.
+//! Classifies and describes what makes a node halt.
 
+pub use crate::model::HaltReason;
 use crate::model::{Message, Setting, message};
 use crate::raft::{Index, NodeId};
 use crate::storage::StorageError;
 
-/// The category of a node's halt. Each category maps to one process exit code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HaltReason {
-    /// A read, write or sync failed.
-    Disk,
-    /// The disk is full.
-    NoSpace,
-    /// Data on the disk is damaged.
-    Corrupt,
-    /// The data directory is in use by another process.
-    Locked,
-    /// The store belongs to another cluster or node.
-    WrongStore,
-    /// The store has a newer format than this version supports.
-    Newer,
-    /// The member list in the node's settings differs from the one saved in its store.
-    Settings,
-    /// A Raft safety rule was violated, or an assertion failed.
-    Violation,
-    /// The node was removed from its cluster.
-    Removed,
-    /// A fault that the operator injected.
-    Injected,
-}
-
 impl HaltReason {
-    /// Whether an operator caused the halt deliberately.
-    pub(crate) const fn is_intentional(self) -> bool {
-        matches!(self, Self::Injected | Self::Removed)
-    }
-
-    /// Describes the reason, for a caller that does not have the node's own message.
-    pub(crate) const fn describe(self) -> &'static str {
-        match self {
-            Self::Disk => "a disk operation failed",
-            Self::NoSpace => "its disk is full",
-            Self::Corrupt => "its data is damaged",
-            Self::Locked => "its data directory is in use",
-            Self::WrongStore => "its store belongs to another cluster or node",
-            Self::Newer => "its store was written by a newer release",
-            Self::Settings => "its settings and its store list different members",
-            Self::Violation => "it panicked or found a safety violation",
-            Self::Removed => "it was removed from its cluster",
-            Self::Injected => "a fault was injected",
-        }
-    }
-
     /// Classifies a storage error.
     pub(crate) fn from_storage_error(error: &StorageError) -> Self {
         match error {
             StorageError::Injected(_) => Self::Injected,
+            StorageError::InjectedNoSpace => Self::InjectedNoSpace,
             error if error.is_no_space() => Self::NoSpace,
             StorageError::Locked { .. } => Self::Locked,
             StorageError::WrongIdentity { .. } | StorageError::Foreign { .. } | StorageError::Outdated { .. } => {
@@ -90,7 +46,6 @@ mod tests {
     use std::io::ErrorKind;
 
     use super::*;
-    use crate::model::{HaltCause, RunState};
 
     /// A full disk can show up as three errors: `StorageFull`, `QuotaExceeded`, or `NoSpace` from
     /// the store's own free-space check.
@@ -105,28 +60,5 @@ mod tests {
         assert_eq!(HaltReason::from_storage_error(&checked), HaltReason::NoSpace);
         let expected = "the disk is full: 100.0 MiB are free for n1, but a node needs 256.0 MiB; free some space";
         assert_eq!(checked.to_string(), expected);
-    }
-
-    #[test]
-    fn console_can_tell_the_cause_of_a_halt_from_its_text() {
-        let causes = [HaltCause::InjectedFault, HaltCause::DiskFull];
-        assert_eq!(
-            causes.map(HaltCause::phrase),
-            ["injected fault: ", "the disk is full"],
-            "released nodes send these"
-        );
-        let no_space =
-            StorageError::Io { doing: "the disk is full at", path: "n1".into(), source: ErrorKind::StorageFull.into() };
-        let denied =
-            StorageError::Io { doing: "cannot write", path: "n1".into(), source: ErrorKind::PermissionDenied.into() };
-        for (error, expected) in [
-            (StorageError::Injected("a write failed".to_owned()), [true, false]),
-            (StorageError::Injected("the disk is full".to_owned()), [true, true]),
-            (no_space, [false, true]),
-            (denied, [false, false]),
-        ] {
-            let state = RunState::Halted { reason: error.to_string().into() };
-            assert_eq!(causes.map(|cause| state.has_halted_for(cause)), expected, "{error}");
-        }
     }
 }

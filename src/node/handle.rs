@@ -85,6 +85,10 @@ pub(crate) struct Report {
     pub(crate) histograms: Histograms,
     /// Messages that describe what the store repaired when it was opened.
     pub notes: Arc<[String]>,
+    /// What it found damaged then, if anything.
+    pub damage: Option<String>,
+    /// The safety violation that has halted the core. Unlike `status.halted`, this is never a panic.
+    pub violation: Option<String>,
     /// The active alarms about the disk and the state machine.
     pub alarms: Vec<Problem>,
     pub sizes: Sizes,

@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::driver::{Ended, HaltReason, MachineFactory, Stop};
 use super::writer::DiskReply;
+use super::writer::OpenedStore;
 use crate::machine::ReplicatedState;
 use crate::model::{Advice, Message, message};
 use crate::raft::{MemoryUse, Options, Recovered, Remembered, SnapshotMeta};
@@ -24,6 +25,7 @@ pub(super) struct Opened {
     pub(super) remembered: Remembered,
     pub(super) store: u128,
     pub(super) notes: Arc<[String]>,
+    pub(super) damage: Option<String>,
     pub(super) snapshots: Arc<dyn Snapshots>,
     pub(super) state: ReplicatedState,
 }
@@ -49,8 +51,8 @@ impl Starting<'_> {
             _ = stop_request => return Err(Ended::Stopped),
             reply = disk_replies.recv() => reply,
         };
-        let (loaded, snapshots, committed) = match reply {
-            Some(DiskReply::Opened(loaded, snapshots, committed)) => (loaded, snapshots, committed),
+        let OpenedStore { loaded, snapshots, committed, damage } = match reply {
+            Some(DiskReply::Opened(opened)) => *opened,
             Some(DiskReply::Failed(error)) => return Err(self.cannot_open(&error)),
             Some(DiskReply::Persisted { .. }) | None => {
                 return Err(Ended::Halted {
@@ -59,7 +61,7 @@ impl Starting<'_> {
                 });
             }
         };
-        let Loaded { recovered, mut notes, store } = *loaded;
+        let Loaded { recovered, mut notes, store } = loaded;
         if let Some(why) = &recovered.quarantine {
             notes.push(why.clone());
             if recovered.configuration(&options.configuration).voters() == [options.id] && !remembered.has_met_peers {
@@ -76,6 +78,7 @@ impl Starting<'_> {
             }
         };
         Ok(Opened {
+            damage: damage.or_else(|| recovered.quarantine.clone()),
             recovered,
             remembered: Remembered { committed, ..remembered },
             store,

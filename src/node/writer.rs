@@ -32,10 +32,18 @@ use crate::util::sync::lock;
 /// for injected disk delays.
 pub(crate) type OpenStore = Box<dyn FnOnce(Sleep) -> Result<Box<dyn Storage>, StorageError> + Send>;
 
+/// What the node needs from a store that has just been opened.
+pub(crate) struct OpenedStore {
+    pub(super) loaded: Loaded,
+    pub(super) snapshots: Arc<dyn Snapshots>,
+    pub(super) committed: Option<Base>,
+    pub(super) damage: Option<String>,
+}
+
 /// An answer from the writer thread.
 pub(crate) enum DiskReply {
     /// The store is open. Carries its contents, its snapshots, and its last known committed entry.
-    Opened(Box<Loaded>, Arc<dyn Snapshots>, Option<Base>),
+    Opened(Box<OpenedStore>),
     /// A group of writes is durable.
     Persisted {
         /// The last of the writes that became durable.
@@ -178,7 +186,13 @@ pub(crate) fn run(
         Ok((storage, loaded)) => {
             let snapshots = storage.snapshots();
             space.measure(&*snapshots);
-            let _ = replies.send(DiskReply::Opened(Box::new(loaded), Arc::clone(&snapshots), storage.committed()));
+            let opened = OpenedStore {
+                loaded,
+                snapshots: Arc::clone(&snapshots),
+                committed: storage.committed(),
+                damage: storage.damage(),
+            };
+            let _ = replies.send(DiskReply::Opened(Box::new(opened)));
             (storage, snapshots)
         }
         Err(error) => {

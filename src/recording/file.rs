@@ -1,8 +1,8 @@
 //! Reads and writes recording files (`docs/reference/formats.md`, "Recordings").
 //!
 //! A header holds the format and program versions. Each following block starts with a marker and a
-//! checksum, so reading can resume at the next marker after corruption. Format 1 is converted on
-//! reading, and formats newer than `FORMAT` are rejected.
+//! checksum, so reading can resume at the next marker after corruption. Blocks of earlier formats
+//! are converted when they are decoded, and formats newer than `FORMAT` are rejected.
 
 use std::borrow::Cow;
 use std::fs::File;
@@ -13,14 +13,14 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{BLOCK_BYTES_MAX, Block, Recording, format1};
+use super::{BLOCK_BYTES_MAX, Block, Recording};
 use crate::util::text::sanitize_str;
 use crate::util::time::ClusterTime;
 use crate::util::{durable, input, output};
 
-/// The file format version. Increase it when the encoding of a record changes. The test that reads
-/// `tests/golden/recording.rtd` detects such a change.
-pub(crate) const FORMAT: u16 = 6;
+/// The file format version. Increase it when the encoding of a record changes, which a new fact does
+/// not do. The test that reads `tests/golden/recording.rtd` detects such a change.
+pub(crate) const FORMAT: u16 = 7;
 
 pub(super) const MAGIC: &[u8] = b"raft-tui recording\n";
 
@@ -110,8 +110,12 @@ pub(crate) enum Loading {
 }
 
 impl Block {
-    /// Encodes the block as it is stored in a file.
+    /// Encodes the block as it is stored in a file of the current format.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
+        if self.format != FORMAT {
+            return self.converted().to_bytes();
+        }
+
         let compressed = self.compressed.bytes();
         let mut rest = Vec::with_capacity(BLOCK_HEADER_BYTES + compressed.len());
         rest.extend_from_slice(&self.first_ms.to_le_bytes());
@@ -160,7 +164,7 @@ impl Recording {
         let metadata = file.metadata().map_err(io)?;
         let format = read_header(path, &mut &*file, metadata.len())?;
         let loaded = if metadata.is_file() {
-            let kept_in = (loading == Loading::OnDemand && format > 1).then_some(&file);
+            let kept_in = (loading == Loading::OnDemand).then_some(&file);
             read_blocks(BufReader::new(&*file), metadata.len(), format, kept_in)
         } else {
             let bytes = input::read_rest(&file, input::RECORDING, Vec::new()).map_err(io)?;
@@ -222,8 +226,7 @@ fn read_blocks(
     let mut bytes = Vec::new();
     while offset < end && !input.fill_buf()?.is_empty() {
         read_block_bytes(&mut input, &mut bytes)?;
-        let converted = |block| if format == 1 { format1::convert(&block).ok() } else { Some(block) };
-        let Some(mut block) = parse_block(&bytes).and_then(converted) else {
+        let Some(mut block) = parse_block(&bytes, format) else {
             input.seek_relative(1 - (bytes.len() as u64).cast_signed())?;
             let buffered = input.fill_buf()?;
             let skipped = buffered.iter().position(|byte| *byte == BLOCK_MARKER[0]).unwrap_or(buffered.len());
@@ -261,7 +264,7 @@ fn read_block_bytes(input: &mut impl Read, bytes: &mut Vec<u8>) -> io::Result<()
     Ok(())
 }
 
-fn parse_block(bytes: &[u8]) -> Option<Block> {
+fn parse_block(bytes: &[u8], format: u16) -> Option<Block> {
     let (checksum, checked) = bytes.strip_prefix(&BLOCK_MARKER)?.split_first_chunk()?;
     let (first_ms, rest) = checked.split_first_chunk()?;
     let (last_ms, rest) = rest.split_first_chunk()?;
@@ -270,5 +273,5 @@ fn parse_block(bytes: &[u8]) -> Option<Block> {
     let [first_ms, last_ms, last_us] = [first_ms, last_ms, last_us].map(|bytes| u64::from_le_bytes(*bytes));
     let is_valid = xxh3_64(checked) == u64::from_le_bytes(*checksum) && first_ms <= last_ms;
     let last_at = ClusterTime::from_micros(last_us);
-    is_valid.then(|| Block { first_ms, last_ms, last_at, compressed: BlockData::Memory(compressed.into()) })
+    is_valid.then(|| Block { first_ms, last_ms, last_at, format, compressed: BlockData::Memory(compressed.into()) })
 }

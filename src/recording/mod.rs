@@ -8,28 +8,25 @@
 
 mod compression;
 pub(crate) mod directory;
+mod earlier;
+mod entry;
 pub mod file;
-mod format1;
 pub(crate) mod growing;
 #[cfg(test)]
 mod tests;
 pub mod traces;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::collections::VecDeque;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use self::file::BlockData;
-use crate::model::history::StatusHistory;
-use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterView, DataSample, ElectionRules, Figures, IndirectEvidence, LogEntry,
-};
+use self::entry::Entry;
+use self::file::{BlockData, FORMAT};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView};
 use crate::raft::{EventKind, NodeId};
-use crate::util::text::sanitize_str;
 use crate::util::time::{ClusterDuration, ClusterTime};
-use crate::util::{codec, labels, units};
+use crate::util::{codec, units};
 
 /// Once a block reaches this uncompressed size, it ends with the next recorded view.
 const BLOCK_BYTES: usize = 256 << 10;
@@ -58,10 +55,10 @@ pub enum Record {
     /// An operation that the user requested, with its result.
     Answer {
         at: ClusterTime,
-        /// The sanitized text, such as `crash n3: n3 crashed`. Values are masked if the session
-        /// masks them.
-        line: String,
-        #[serde(rename = "is_good")]
+        /// The operation as a sanitized command line. Values are masked if the session masks them.
+        command: String,
+        /// The sanitized result, such as `n3 crashed`, or `None` if it is masked.
+        result: Option<String>,
         is_ok: bool,
         /// Whether the result is news to the user. It is false if an event or the dashboard header
         /// already shows the result.
@@ -69,23 +66,11 @@ pub enum Record {
     },
     /// The user changed the layout of the dashboard.
     Layout(RecordedLayout),
-    /// The `IndirectEvidence` for the nodes in the next `View` record. Serializing a view omits
-    /// this data, so it is stored here and [`Block::records`] adds it back.
-    Indirect(Vec<(NodeId, IndirectEvidence)>),
-    /// The `Figures` of the nodes in the next `View` record, stored like `Indirect`.
-    Figures(Vec<(NodeId, Figures)>),
     /// The user sent an operation, whose `Answer` may follow those of later operations.
     Sent {
         /// The operation as a sanitized command line.
         line: String,
     },
-    /// The history behind the next `View` record, and the names of the former members that it still
-    /// mentions. It is stored like `Indirect`.
-    History(StatusHistory, Vec<(NodeId, String)>),
-    /// The `DataSample` of the nodes in the next `View` record, stored like `Indirect`.
-    Data(Vec<(NodeId, DataSample)>),
-    /// The rules of elections in the next `View` record, stored like `Indirect`.
-    Rules(ElectionRules),
 }
 
 impl Record {
@@ -102,7 +87,6 @@ impl Record {
 /// The dashboard's layout, recorded so that an export can reproduce it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedLayout {
-    #[serde(rename = "shows_picture")]
     pub shows_diagram: bool,
     /// Whether the diagram was shown or hidden automatically because of the terminal's size.
     pub is_automatic: bool,
@@ -114,7 +98,7 @@ pub struct RecordedLayout {
 }
 
 /// A record with the real time since the recording began, in milliseconds.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct TimedRecord {
     pub at_ms: u64,
     pub record: Record,
@@ -127,6 +111,7 @@ pub struct Block {
     pub last_ms: u64,
     /// The cluster time of the latest view, or zero if there is none.
     pub last_at: ClusterTime,
+    format: u16,
     compressed: BlockData,
 }
 
@@ -137,58 +122,28 @@ pub struct BlockError;
 
 impl Block {
     fn compress(first_ms: u64, last_ms: u64, last_at: ClusterTime, records: &[u8]) -> Self {
-        Self { first_ms, last_ms, last_at, compressed: compression::compress(records).into() }
+        Self { first_ms, last_ms, last_at, format: FORMAT, compressed: compression::compress(records).into() }
     }
 
     /// Decompresses and decodes the block's records.
     pub fn records(&self) -> Result<Vec<TimedRecord>, BlockError> {
-        let mut records: Vec<TimedRecord> = self.decode()?;
-        let mut indirect = BTreeMap::new();
-        let mut figures = BTreeMap::new();
-        let mut history = None;
-        let mut data = BTreeMap::new();
-        let mut rules = None;
-        for recorded in &mut records {
-            if let Record::History(known, names) = &recorded.record {
-                history = Some(known.clone());
-                for (id, name) in names {
-                    labels::set(id.0, &sanitize_str(name));
-                }
-            }
-            if let Record::Figures(all) = &mut recorded.record {
-                figures = all.drain(..).collect();
-            }
-            if let Record::Data(all) = &mut recorded.record {
-                data = all.drain(..).collect();
-            }
-            if let Record::Indirect(evidence) = &recorded.record {
-                indirect = evidence.iter().copied().collect();
-            }
-            if let Record::Rules(chosen) = recorded.record {
-                rules = Some(chosen);
-            }
-            let Record::View(view) = &mut recorded.record else { continue };
-            view.rules = rules.take();
-            Arc::make_mut(&mut view.history).recorded = history.take();
-            for node in &mut view.nodes {
-                LogEntry::sanitize_all(&mut node.tail);
-                node.data = data.remove(&node.id).map(|data: DataSample| DataSample::new(&data.pairs));
-                node.vitals.figures = figures.remove(&node.id).unwrap_or_default();
-                if let Some((connection, evidence)) = node.connection.as_mut().zip(indirect.remove(&node.id)) {
-                    connection.indirect = evidence;
-                }
-            }
-            for (id, label) in view.nodes.iter().filter_map(|node| Some((node.id, node.label.as_ref()?))) {
-                labels::set(id.0, &sanitize_str(&label.name));
-            }
+        Ok(self.entries()?.into_iter().map(Entry::into_record).collect())
+    }
+
+    fn entries(&self) -> Result<Vec<Entry>, BlockError> {
+        if self.format != FORMAT {
+            return earlier::entries(self);
         }
-        records.retain(|recorded| {
-            !matches!(
-                recorded.record,
-                Record::Indirect(_) | Record::Figures(_) | Record::History(..) | Record::Data(_) | Record::Rules(_)
-            )
-        });
-        Ok(records)
+        Ok(self.decode()?.into_iter().map(Entry::from_stored).collect())
+    }
+
+    /// Returns the block in the current format. It is empty if the block cannot be decoded.
+    fn converted(&self) -> Self {
+        let mut records = Vec::new();
+        for entry in self.entries().unwrap_or_default() {
+            records.extend(entry.encode());
+        }
+        Self::compress(self.first_ms, self.last_ms, self.last_at, &records)
     }
 
     fn decode<T: DeserializeOwned>(&self) -> Result<Vec<T>, BlockError> {
@@ -209,6 +164,8 @@ pub struct SessionRecorder {
     is_steady: bool,
     /// The time until which no view of a cluster under steady load is skipped.
     settled_ms: u64,
+    /// The number of nodes whose journals were in the last view that has any.
+    recorded_journals: usize,
     blocks: VecDeque<Block>,
     /// The uncompressed current block, as length-prefixed records.
     open: Vec<u8>,
@@ -228,6 +185,7 @@ impl SessionRecorder {
             skipped: None,
             is_steady: false,
             settled_ms: 0,
+            recorded_journals: 0,
             blocks: VecDeque::new(),
             open: Vec::new(),
             first_ms: 0,
@@ -238,9 +196,8 @@ impl SessionRecorder {
 
     /// Appends a record. Timestamps must not decrease.
     pub fn record(&mut self, at_ms: u64, record: Record) {
-        if let Record::View(view) = &record {
+        if matches!(record, Record::View(_)) {
             self.skipped = None;
-            self.append_omitted(at_ms, view);
         } else {
             let is_routine = record.is_routine();
             if !is_routine {
@@ -253,35 +210,20 @@ impl SessionRecorder {
         self.append(at_ms, record);
     }
 
-    /// Appends the data that serializing a view omits.
-    fn append_omitted(&mut self, at_ms: u64, view: &ClusterView) {
-        if let Some(history) = view.history.for_recording() {
-            self.append(at_ms, Record::History(history, former_members(view)));
-        }
-        let all = view.nodes.iter().map(|node| (node.id, node.indirect()));
-        let evidence: Vec<_> = all.filter(|(_, evidence)| *evidence != IndirectEvidence::default()).collect();
-        if !evidence.is_empty() {
-            self.append(at_ms, Record::Indirect(evidence));
-        }
-        if view.nodes.iter().any(|node| !node.vitals.figures.is_empty()) {
-            let figures = view.nodes.iter().map(|node| (node.id, node.vitals.figures.clone()));
-            self.append(at_ms, Record::Figures(figures.collect()));
-        }
-        let data: Vec<_> = view.nodes.iter().filter_map(|node| Some((node.id, node.data.clone()?))).collect();
-        if !data.is_empty() {
-            self.append(at_ms, Record::Data(data));
-        }
-        if let Some(rules) = view.rules {
-            self.append(at_ms, Record::Rules(rules));
-        }
-    }
+    fn append(&mut self, at_ms: u64, mut record: Record) {
+        let mut now = None;
+        if let Record::View(view) = &mut record {
+            now = Some(view.now);
 
-    fn append(&mut self, at_ms: u64, record: Record) {
-        let now = if let Record::View(view) = &record { Some(view.now) } else { None };
+            // The journals are large, and change only when those of another node are added.
+            let journals = view.history.journals.known.len() + view.history.journals.unknown.len();
+            entry::reduce_history(view, journals > self.recorded_journals);
+            self.recorded_journals = self.recorded_journals.max(journals);
+        }
+
         let at_ms = at_ms.max(self.last_ms);
-        // Drop a record that is too large to encode, rather than failing the console.
-        let Ok(bytes) = codec::encode(&TimedRecord { at_ms, record }) else { return };
-        if self.open.len() + bytes.len() + 4 > BLOCK_BYTES_MAX {
+        let bytes = Entry::new(at_ms, record).encode();
+        if self.open.len() + bytes.len() > BLOCK_BYTES_MAX {
             self.close();
         }
         if self.open.is_empty() {
@@ -290,7 +232,6 @@ impl SessionRecorder {
         self.last_ms = at_ms;
         self.ends_with_view = now.is_some();
         self.last_at = now.unwrap_or(self.last_at);
-        self.open.extend_from_slice(&(bytes.len() as u32).to_le_bytes());
         self.open.extend_from_slice(&bytes);
         if now.is_some() && (self.open.len() >= BLOCK_BYTES || at_ms >= self.first_ms + BLOCK_MS) {
             self.close();
@@ -325,6 +266,7 @@ impl SessionRecorder {
     /// Discards the records after the cluster time `now`.
     pub(crate) fn truncate_after(&mut self, now: ClusterTime) {
         self.skipped = None;
+        self.recorded_journals = 0;
         self.close();
         let mut from = None;
         while let Some(block) = self.blocks.pop_back_if(|block| block.last_at > now) {
@@ -375,18 +317,6 @@ impl SessionRecorder {
             (!self.open.is_empty()).then(|| Block::compress(self.first_ms, self.last_ms, self.last_at, &self.open));
         Recording { blocks: self.blocks.iter().cloned().chain(open).collect() }
     }
-}
-
-/// Returns the names of the nodes that reports mention, but that the view no longer lists.
-fn former_members(view: &ClusterView) -> Vec<(NodeId, String)> {
-    let mentioned = view.nodes.iter().flat_map(|node| {
-        let followers = node.followers.iter().flatten().map(|follower| follower.id);
-        followers.chain(node.vitals.traffic.iter().map(|link| link.peer)).chain(node.leader).chain(node.voted_for)
-    });
-    mentioned
-        .filter(|id| view.node(*id).is_none())
-        .filter_map(|id| Some((id, labels::get(id.0)?.to_string())))
-        .collect()
 }
 
 /// The blocks of a recording, oldest first.

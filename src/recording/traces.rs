@@ -127,6 +127,8 @@ struct TracedNode {
     /// The details of the log, if the trace accounts for all of it.
     log: Option<KnownLog>,
     run_state: RunState,
+    /// Whether nothing says what the node does, as opposed to its peers having lost it.
+    is_unrecorded: bool,
     sent: Vec<SentMessage>,
     is_removed: bool,
 }
@@ -291,6 +293,7 @@ impl Cluster {
                 sent: node.sent.clone(),
                 reported_at: now,
                 native: node.details(&members).map(Box::new),
+                is_unrecorded: node.is_unrecorded && matches!(node.run_state, RunState::Unreachable { .. }),
                 ..NodeView::from_report(node.id, node.run_state.clone(), node.report.clone())
             }
         });
@@ -393,7 +396,10 @@ fn peer(line: &ReadLine) -> Option<NodeId> {
 }
 
 fn no_data(since_us: u64) -> RunState {
-    RunState::Unreachable { since: RealTime::from_micros(since_us), reason: RunState::NOT_RECORDED.to_owned().into() }
+    RunState::Unreachable {
+        since: RealTime::from_micros(since_us),
+        reason: "nothing was recorded for this time".into(),
+    }
 }
 
 impl TracedNode {
@@ -406,6 +412,7 @@ impl TracedNode {
             report: NodeReport::default(),
             log: None,
             run_state,
+            is_unrecorded: true,
             sent: Vec::new(),
             is_removed: false,
         }
@@ -453,6 +460,7 @@ impl TracedNode {
             log_version: LogVersion { version: 0, waits_for: None },
         };
         Some(NativeReport {
+            damage: None,
             status,
             heartbeat_ticks: 0,
             election_timeout_ticks: 0,
@@ -480,6 +488,7 @@ impl TracedNode {
                 return Some(TraceEvent::Note("was removed".to_owned()));
             }
             "unreachable" => {
+                self.is_unrecorded = false;
                 self.run_state =
                     RunState::Unreachable { since: RealTime::from_micros(real_us), reason: "its peers lost it".into() };
                 self.report = NodeReport::default();
@@ -488,6 +497,7 @@ impl TracedNode {
             }
             "gap" => {
                 self.run_state = no_data(real_us);
+                self.is_unrecorded = true;
                 self.report = NodeReport::default();
                 self.log = None;
                 return (line.lost > 0)
@@ -521,7 +531,7 @@ impl TracedNode {
             "crash" | "stop" => {
                 self.run_state = match &line.why {
                     _ if ev == "stop" => RunState::Stopped,
-                    Some(reason) => RunState::Halted { reason: reason.clone().into() },
+                    Some(reason) => RunState::Halted { reason: reason.clone().into(), cause: None },
                     None => RunState::Crashed { at: RealTime::from_micros(real_us) },
                 };
                 return Some(TraceEvent::Ended(self.run_state.clone()));

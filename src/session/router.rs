@@ -194,7 +194,7 @@ mod tests {
         Observation::Event(Arc::new(ClusterEvent {
             number,
             at: crate::util::time::ClusterTime::ZERO,
-            kind: ClusterEventKind::Clock { message: String::new() },
+            kind: ClusterEventKind::Clock { message: String::new(), is_setting: false },
         }))
     }
 

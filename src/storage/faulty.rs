@@ -99,7 +99,7 @@ impl FaultHandle {
             DiskStatus::Failed => {
                 Err((StorageError::Injected(format!("{} failed", describe(request))), outcome.survives))
             }
-            DiskStatus::NoSpace => Err((StorageError::Injected("the disk is full".to_owned()), outcome.survives)),
+            DiskStatus::NoSpace => Err((StorageError::InjectedNoSpace, outcome.survives)),
         }
     }
 }
@@ -217,6 +217,10 @@ impl<S: Storage> Storage for Faulty<S> {
 
     fn committed(&self) -> Option<Base> {
         self.inner.committed()
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.inner.damage()
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {

@@ -154,7 +154,7 @@ impl MemoryDisk {
         state.failure = None;
         state.incoming = None;
         state.epoch = state.epoch.next();
-        Ok(MemoryStorage { disk: self.clone(), handle: state.handle })
+        Ok(MemoryStorage { disk: self.clone(), handle: state.handle, damage: None })
     }
 
     /// Simulates a power failure and invalidates the open handle.
@@ -293,6 +293,7 @@ fn path() -> PathBuf {
 pub struct MemoryStorage {
     disk: MemoryDisk,
     handle: u64,
+    damage: Option<String>,
 }
 
 impl MemoryStorage {
@@ -423,7 +424,7 @@ impl Storage for MemoryStorage {
             // the whole log as acknowledged.
             state.acknowledged = (state.synced.shape.last(), state.synced.shape.chain());
         }
-        Ok(Loaded {
+        let loaded = Loaded {
             recovered: Recovered {
                 epoch: state.epoch,
                 hard_state: state.synced_hard_state,
@@ -436,7 +437,12 @@ impl Storage for MemoryStorage {
             },
             notes,
             store: state.id,
-        })
+        };
+        drop(state);
+
+        // Every note of this store is about damage.
+        self.damage = loaded.notes.first().cloned();
+        Ok(loaded)
     }
 
     fn persist(&mut self, writes: &[Persist]) -> Result<(), StorageError> {
@@ -461,6 +467,10 @@ impl Storage for MemoryStorage {
 
     fn committed(&self) -> Option<Base> {
         self.disk.lock().committed
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.damage.clone()
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {

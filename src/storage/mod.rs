@@ -141,6 +141,12 @@ pub trait Storage: Send {
         None
     }
 
+    /// Describes the damage that [`load`](Self::load) has found and worked around, if any. A
+    /// quarantine need not be repeated here.
+    fn damage(&self) -> Option<String> {
+        None
+    }
+
     /// Durably clears the quarantine after a leader has restored the lost entries.
     ///
     /// Until this is called, every [`Storage::load`] must report the quarantine again. The call
@@ -369,6 +375,9 @@ pub enum StorageError {
     /// An injected fault caused the operation to fail.
     #[error("injected fault: {0}")]
     Injected(String),
+    /// An injected fault has filled the disk.
+    #[error("injected fault: the disk is full")]
+    InjectedNoSpace,
     /// The store is unusable because of an earlier failure.
     #[error("the store is unusable after an earlier failure: {0}")]
     Poisoned(String),

@@ -51,6 +51,10 @@ impl Storage for Preloaded {
         self.store.committed()
     }
 
+    fn damage(&self) -> Option<String> {
+        self.store.damage()
+    }
+
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         self.store.end_quarantine()
     }

@@ -94,6 +94,10 @@ impl<S: Storage> Storage for WithSideRecords<S> {
         Some(self.commit.get())
     }
 
+    fn damage(&self) -> Option<String> {
+        self.store.damage()
+    }
+
     fn end_quarantine(&mut self) -> Result<(), StorageError> {
         self.store.end_quarantine()?;
         // A repaired copy votes, so the store that it had replaced must not come back.

@@ -41,17 +41,22 @@ pub struct EventLine {
 }
 
 impl EventLine {
-    /// Creates a line for the answer to an operation. `text` must be sanitized.
+    /// Creates a line for the answer to an operation. Both texts must be sanitized.
     pub(crate) fn answer(
         at: ClusterTime,
         unix_time: Option<UnixTime>,
-        text: String,
+        command: &str,
+        result: Option<&str>,
         tone: Tone,
         is_milestone: bool,
     ) -> Self {
-        let summary = text.strip_prefix("$ submit ").or_else(|| text.strip_prefix("$ ")).unwrap_or(&text);
+        let result = result.map_or_default(|result| format!(": {result}"));
+        let text = format!("$ {command}{result}");
+
+        // A write is clear without its verb.
+        let summary = command.strip_prefix("submit ").unwrap_or(command);
         Self {
-            milestone: is_milestone.then(|| format!("you: {summary}")),
+            milestone: is_milestone.then(|| format!("you: {summary}{result}")),
             is_command: true,
             ..Self::remark(at, unix_time, text, tone)
         }

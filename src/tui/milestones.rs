@@ -5,7 +5,6 @@ use crate::diagnosis::{entries, paper_rules};
 use crate::model::narrate::{self, Severity};
 use crate::model::{
     Answer, ClusterEvent, ClusterEventKind, ClusterView, Hosting, LogEntry, Operation, SimulationOperation, impact,
-    journal,
 };
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId};
@@ -22,18 +21,18 @@ pub(crate) fn describe(
     match &cluster_event.kind {
         ClusterEventKind::Node { node, event } => describe_node_event(view, *node, event, dropped).or_else(|| {
             let is_notable = is_notable(&event.kind) || narrate::severity(cluster_event) == Severity::Error;
-            is_notable.then(|| without_reference(message).to_owned())
+            is_notable.then(|| narrate::describe_raft_event(*node, event))
         }),
-        ClusterEventKind::Note { node, note } if note == journal::RESTART_NOTE => Some(format!("{node} restarts")),
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
+        | ClusterEventKind::ShuttingDown { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::LeaderGone { .. }
         | ClusterEventKind::LostElection { .. }
         | ClusterEventKind::Finding { .. } => Some(message.to_owned()),
         // Pace changes and pauses are not milestones, because the header shows them. Any other
         // clock event reports a simulation breakpoint, and is one.
-        ClusterEventKind::Clock { message: what } => (!narrate::is_clock_setting(what)).then(|| message.to_owned()),
+        ClusterEventKind::Clock { is_setting, .. } => (!is_setting).then(|| message.to_owned()),
         ClusterEventKind::Faults { message: what } => Some(narrate::safe(what)),
         ClusterEventKind::Outage(outage) => Some(format!("writes work again after {}", duration(outage.duration))),
         ClusterEventKind::Applied { .. } | ClusterEventKind::Dropped { .. } | ClusterEventKind::Forecast { .. } => None,
@@ -98,12 +97,6 @@ fn is_notable(kind: &EventKind) -> bool {
     }
 }
 
-/// Removes a trailing citation of the Raft paper or thesis.
-pub(crate) fn without_reference(message: &str) -> &str {
-    let is_reference = |(_, end): &(&str, &str)| end.starts_with('§') || end.starts_with("thesis");
-    message.rsplit_once(" (").filter(is_reference).map_or(message, |(start, _)| start)
-}
-
 /// Returns whether an operation's answer is redundant, because an event or the header already shows
 /// the result.
 pub(crate) fn is_echo(operation: &Operation, answer: &Answer) -> bool {
@@ -115,11 +108,7 @@ pub(crate) fn is_echo(operation: &Operation, answer: &Answer) -> bool {
         Operation::Simulation(operation) => {
             matches!(operation, SimulationOperation::Step | SimulationOperation::Compare(_))
         }
-        other => impact::is_fault(other) || changes_clock(other),
+        other => impact::is_fault(other) || other.changes_clock(),
     };
     is_shown && answer.is_ok()
-}
-
-pub(crate) const fn changes_clock(operation: &Operation) -> bool {
-    matches!(operation, Operation::Stop | Operation::Resume | Operation::Pace(_))
 }

@@ -22,7 +22,8 @@ use crate::diagnosis::trends::Trends;
 use crate::diagnosis::{self, HistoryTracker, Reason};
 use crate::model::grammar::Grammar;
 use crate::model::{
-    Capabilities, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, NodeView, Observation, Supported,
+    Capabilities, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, JournalHistory, NodeView, Observation,
+    Supported,
 };
 use crate::raft::{Event, EventKind};
 use crate::recording::{Record, RecordedLayout, Recording, TimedRecord};
@@ -79,6 +80,8 @@ pub struct Replay {
     /// file.
     changes_ms: Vec<u64>,
     view_times: Vec<(u64, UnixTime)>,
+    /// What a file has of the nodes' journals, each with the version of the first view that had it.
+    journals: Vec<(u64, Arc<JournalHistory>)>,
     /// The index of the block that is decoded in `records`.
     block: usize,
     records: Vec<TimedRecord>,
@@ -98,7 +101,8 @@ impl Replay {
     }
 
     /// Creates a replay of a recording from a file, positioned at its start.
-    pub(crate) fn from_recording(recording: Recording, grammar: Grammar) -> Self {
+    #[must_use]
+    pub fn from_recording(recording: Recording, grammar: Grammar) -> Self {
         let all = 0..recording.blocks.len();
         Self::from_blocks(recording, all, grammar)
     }
@@ -113,7 +117,14 @@ impl Replay {
         };
         let count = recording.blocks.len();
         let block = replay(0..0).block;
-        let view = replay(block.saturating_sub(NEARBY_BLOCKS)..count.min(block + NEARBY_BLOCKS + 1)).view();
+        let end = count.min(block + NEARBY_BLOCKS + 1);
+        let mut view = replay(block.saturating_sub(NEARBY_BLOCKS)..end).view();
+
+        // Only the first views hold the nodes' journals, whose last minute can still be a finding.
+        if view.watched().since_start() < diagnosis::WARNING_WINDOW && block > NEARBY_BLOCKS {
+            view = replay(0..end).view();
+        }
+
         let reason = diagnosis::diagnose(&diagnosis::as_running(&view), None).reason;
         let is_healthy = matches!(reason, Reason::Healthy { problems, .. } if problems.is_empty());
         if view.history.recorded.is_some() || is_healthy { view } else { replay(0..count).view() }
@@ -128,12 +139,16 @@ impl Replay {
         let mut layouts = Vec::new();
         let mut changes_ms = Vec::new();
         let mut view_times = Vec::new();
+        let mut journals = vec![(0, Arc::default())];
         let mut elections = UnseenElections::default();
         for recorded in recording.blocks[blocks].iter().flat_map(|block| block.records().unwrap_or_default()) {
             match &recorded.record {
                 Record::Layout(layout) => layouts.push((recorded.at_ms, *layout)),
                 Record::View(view) => {
                     view_times.push((recorded.at_ms, view.unix_time));
+                    if !view.history.journals.is_empty() {
+                        journals.push((view.version, Arc::clone(&view.history.journals)));
+                    }
                     elections.record_view(view, &mut state.events);
                 }
                 Record::Event(event) => elections.record_event(event, &mut state.events),
@@ -150,6 +165,7 @@ impl Replay {
         replay.layouts = layouts;
         replay.changes_ms = changes_ms;
         replay.view_times = view_times;
+        replay.journals = journals;
         replay.seek(Seek::First);
         replay
     }
@@ -175,6 +191,7 @@ impl Replay {
             layouts: Vec::new(),
             changes_ms: Vec::new(),
             view_times: Vec::new(),
+            journals: Vec::new(),
             block: 0,
             records: Vec::new(),
             played: 0,
@@ -338,7 +355,8 @@ impl Replay {
         }
     }
 
-    fn seek_to_ms(&mut self, to_ms: u64) {
+    /// Moves to a time of the recording.
+    pub fn seek_to_ms(&mut self, to_ms: u64) {
         let blocks = &self.recording.blocks;
         let block = blocks.partition_point(|block| block.first_ms <= to_ms).saturating_sub(1);
         if block != self.block || self.records.is_empty() {
@@ -364,14 +382,7 @@ impl Replay {
             match recorded.record {
                 Record::Event(_) | Record::Answer { .. } => has_event = true,
                 Record::View(_) if std::mem::take(&mut has_event) => stops.push(index + 1),
-                Record::View(_)
-                | Record::Layout(_)
-                | Record::Indirect(_)
-                | Record::Figures(_)
-                | Record::History(..)
-                | Record::Data(_)
-                | Record::Rules(_)
-                | Record::Sent { .. } => {}
+                Record::View(_) | Record::Layout(_) | Record::Sent { .. } => {}
             }
         }
         stops
@@ -413,7 +424,8 @@ impl Replay {
     }
 
     /// Returns the cluster view at the playback position.
-    pub(crate) fn view(&self) -> Arc<ClusterView> {
+    #[must_use]
+    pub fn view(&self) -> Arc<ClusterView> {
         let here = self.records.iter().take(self.played).rev().find_map(|recorded| view_in(&recorded.record));
         // Playback may not have reached the first view of the current block yet. In that case, use
         // the last view of an earlier block.
@@ -425,9 +437,13 @@ impl Replay {
         };
         let after = || self.records.iter().find_map(|recorded| view_in(&recorded.record));
         let mut view = here.or_else(before).or_else(after).unwrap_or_default();
+        let past = self.past.until(view.now, self.depth);
+        let journals = self.journals.iter().rfind(|(since, _)| *since <= view.version);
         view.history = Arc::new(ClusterHistory {
             recorded: view.history.recorded.clone(),
-            ..self.past.until(view.now, self.depth)
+            blind_at: view.history.blind_at.or(past.blind_at),
+            journals: journals.map_or(past.journals, |(_, journals)| Arc::clone(journals)),
+            ..past
         });
         Arc::new(view)
     }
@@ -521,7 +537,10 @@ fn change_history(state: &mut State, history: &mut HistoryTracker, change: impl 
 fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record) {
     match record {
         Record::View(mut view) => {
-            change_history(state, history, |history| drop(history.record_view(&mut view)));
+            change_history(state, history, |history| {
+                history.adopt_journals(&view.history.journals);
+                history.record_view(&mut view);
+            });
             for event in history.take_missing_lines() {
                 update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
             }
@@ -531,16 +550,11 @@ fn apply_record(state: &mut State, history: &mut HistoryTracker, record: Record)
             change_history(state, history, |history| history.record_event(&event));
             update(state, UiEvent::Observed(Observation::Event(Arc::new(event))));
         }
-        Record::Layout(_)
-        | Record::Indirect(_)
-        | Record::Figures(_)
-        | Record::History(..)
-        | Record::Data(_)
-        | Record::Rules(_)
-        | Record::Sent { .. } => {}
-        Record::Answer { at, line, is_ok, is_milestone } => {
+        Record::Layout(_) | Record::Sent { .. } => {}
+        Record::Answer { at, command, result, is_ok, is_milestone } => {
             let tone = if is_ok { Tone::Info } else { Tone::Bad };
-            state.events.push(EventLine::answer(at, state.view.unix_time_at(at), line, tone, is_milestone));
+            let unix_time = state.view.unix_time_at(at);
+            state.events.push(EventLine::answer(at, unix_time, &command, result.as_deref(), tone, is_milestone));
         }
     }
 }

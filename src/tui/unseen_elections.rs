@@ -3,8 +3,7 @@
 
 use super::elements::Tone;
 use super::event_log::{EventLine, EventLog};
-use crate::model::event::{POLLED_LEADER, POLLED_TERM};
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting, PolledChange};
 use crate::raft::{EventKind, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime};
 
@@ -67,10 +66,7 @@ fn winner(event: &ClusterEvent) -> Option<Leadership> {
         ClusterEventKind::Node { node, event } if event.kind == EventKind::BecameLeader => {
             Some((*node, Some(event.term)))
         }
-        ClusterEventKind::Polled { node, change } => {
-            let term = change.strip_prefix(POLLED_LEADER)?.strip_prefix(POLLED_TERM);
-            Some((*node, term.and_then(|term| term.parse().ok()).map(Term)))
-        }
+        ClusterEventKind::Polled { node, change: PolledChange::Elected { term } } => Some((*node, *term)),
         _ => None,
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod archive;
 pub(crate) mod clock_time;
 pub mod codec;
 pub mod durable;
+pub mod facts;
 pub mod input;
 pub mod labels;
 pub mod mutants;

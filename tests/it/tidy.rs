@@ -440,3 +440,18 @@ fn architecture_page_mentions_every_module() {
     assert!(missing.is_empty(), "docs/internals/architecture.md does not mention the modules {missing:?}");
     assert!(text.lines().count() < 400, "docs/internals/architecture.md should stay under 400 lines");
 }
+
+#[test]
+fn only_readers_of_earlier_releases_know_their_wording() {
+    const READERS: [&str; 5] = [
+        "model/mod.rs",
+        "recording/earlier/",
+        "server/control/journal.rs",
+        "server/control/version10.rs",
+        "transport/tcp/node_info.rs",
+    ];
+    check_lines(
+        |name| !is_below(name, &READERS),
+        |_, line| Vec::from_iter(line.contains("old_wording").then(|| "pass the fact as a value instead".to_owned())),
+    );
+}

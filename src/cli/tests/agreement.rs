@@ -513,7 +513,7 @@ fn exported_script_has_the_exact_value_or_a_remark() {
     for value in short.iter().chain(&long) {
         let operation = grammar.parse(&format!("submit SET k {value}")).unwrap();
         let line = grammar.print(&operation);
-        // Earlier releases recorded only the answer.
+        // Drills record only the answer.
         for has_request in [true, false] {
             let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);
             if has_request {
@@ -523,7 +523,8 @@ fn exported_script_has_the_exact_value_or_a_remark() {
                 1,
                 Record::Answer {
                     at: ClusterTime::ZERO,
-                    line: format!("$ {line}: stored"),
+                    command: line.clone(),
+                    result: Some("stored".into()),
                     is_ok: true,
                     is_milestone: true,
                 },

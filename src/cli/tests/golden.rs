@@ -246,7 +246,9 @@ async fn plain_json_matches_golden_file() {
     // events.
     mock_cluster.send_event(1, leads()).await;
     mock_cluster.send_event(2, crashed()).await;
-    mock_cluster.send_event(9, ClusterEventKind::Clock { message: "the clock stands still".into() }).await;
+    mock_cluster
+        .send_event(9, ClusterEventKind::Clock { message: "the clock stands still".into(), is_setting: false })
+        .await;
     let task = tokio::spawn(mock_cluster.answers(answers));
     let (output, mut taken) = tokio::io::duplex(1 << 20);
     let never = std::future::pending();

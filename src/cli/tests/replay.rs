@@ -9,7 +9,7 @@ use crate::cli::commands::Output;
 use crate::cli::commands::status::write_status;
 use crate::cli::moment::parse_position;
 use crate::model::grammar::Grammar;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting, Pace, RunState};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting, Pace, PolledChange, RunState};
 use crate::raft::{Index, NodeId, Term};
 use crate::recording::directory::DirectoryWriter;
 use crate::recording::file::Loading;
@@ -104,6 +104,7 @@ fn status_of_one_moment_equals_that_of_a_full_replay_without_stored_history() {
         "49663cdf/recording.rtd",
         "7e6cfe02/recording.rtd",
         "83a91678/recording.rtd",
+        "54f00ac6/recording.rtd",
     ] {
         assert_agrees_with_full_replay(&Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures").join(name), 3);
     }
@@ -160,7 +161,8 @@ fn directory_listing_marks_gaps_and_states_each_leader_once() {
         (second, Record::View(Box::new(view)))
     };
     let won = |second: u64, term: u64| {
-        let kind = ClusterEventKind::Polled { node: NodeId(3), change: format!("is the leader in term {term}") };
+        let kind =
+            ClusterEventKind::Polled { node: NodeId(3), change: PolledChange::Elected { term: Some(Term(term)) } };
         (second, Record::Event(ClusterEvent { number: 0, at: ClusterTime::from_micros(second * 1_000_000), kind }))
     };
     let runs = [

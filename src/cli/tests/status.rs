@@ -13,8 +13,8 @@ use crate::diagnosis::report::VERSION;
 use crate::diagnosis::report::status::StatusDocument;
 use crate::diagnosis::report::table::{COLUMNS, table};
 use crate::model::{
-    ActiveFault, Alarm, ClusterView, ConnectionInfo, Dropped, Hosting, NodeView, Operation, PeerTraffic, RunState,
-    SessionMode, Target, Traffic,
+    ActiveFault, Alarm, ClusterView, ConnectionInfo, Dropped, Hosting, InjectedKind, NodeView, Operation, PeerTraffic,
+    RunState, SessionMode, Target, Traffic,
 };
 use crate::raft::{Index, NodeId, Term};
 use crate::support::headless::started;
@@ -70,6 +70,7 @@ pub(super) fn troubled() -> ClusterView {
     view.faults = vec![ActiveFault {
         number: 1,
         text: "cut n3>n4".into(),
+        kind: InjectedKind::Other,
         nodes: vec![NodeId(3), NodeId(4)],
         disk_delay: None,
         disk_full: false,

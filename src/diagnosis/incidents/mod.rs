@@ -15,8 +15,7 @@ use super::doubts::Doubts;
 use super::evidence::Evidence;
 use super::finding::Subject;
 use super::kind::{Course, Kind, Resource, Role, Trait};
-use crate::model::incident::RESTARTS;
-use crate::model::{Bound, ClusterEvent, ClusterEventKind, ClusterView, Hosting, NodeView};
+use crate::model::{Bound, ClusterEvent, ClusterEventKind, ClusterView, Ending, Hosting, NodeView};
 use crate::raft::NodeId;
 use crate::util::time::{ClusterDuration, ClusterTime};
 use crate::util::units::counted;
@@ -300,15 +299,17 @@ impl IncidentTracker {
         {
             text += "; it is the same process";
         }
-        self.emit(ended.max(*began), ending(member, open.sign.kind, text, lasted));
+        let ending = Ending { lasted, bound: *bound, is_restart: false };
+        self.emit(ended.max(*began), last_line(member, open.sign.kind, text, ending));
     }
 
     fn end_with_restart(&mut self, evidence: &Evidence<'_>, node: NodeId, sign: &Sign, started: ClusterTime) {
         // A node in this process announces its start itself.
         if evidence.view.session.hosting != Hosting::InProcess {
             let lasted = started.since(sign.began);
-            let text = sign.bound.ending(&format!("{node}{RESTARTS}"), lasted);
-            self.emit(started, ending(Some(node), sign.kind, text, lasted));
+            let text = sign.bound.ending(&format!("{node} restarts"), lasted);
+            let ending = Ending { lasted, bound: sign.bound, is_restart: true };
+            self.emit(started, last_line(Some(node), sign.kind, text, ending));
         }
     }
 
@@ -355,6 +356,6 @@ impl IncidentTracker {
     }
 }
 
-fn ending(node: Option<NodeId>, kind: Kind, text: String, lasted: ClusterDuration) -> ClusterEventKind {
-    ClusterEventKind::Finding { node, kind: kind.name().to_owned(), text, lasted: Some(lasted) }
+fn last_line(node: Option<NodeId>, kind: Kind, text: String, ending: Ending) -> ClusterEventKind {
+    ClusterEventKind::Finding { node, kind: kind.name().to_owned(), text, ending: Some(ending) }
 }

@@ -1,8 +1,9 @@
 //! Keeps the records of incidents. A live session and a replay feed it the same events and views.
 
-use crate::model::incident::RESTARTS;
 use crate::model::kind::{Kind, Trait};
-use crate::model::{Bound, ClusterEvent, ClusterEventKind, ClusterView, FaultKind, Hosting, Incident, RunState};
+use crate::model::{
+    Bound, ClusterEvent, ClusterEventKind, ClusterView, Ending, FaultKind, Hosting, Incident, RunState,
+};
 use crate::raft::NodeId;
 use crate::util::time::ClusterTime;
 
@@ -62,10 +63,10 @@ impl Records {
 
         let mut present = Vec::new();
         for fault in &view.faults {
-            let kind = FaultKind::of_command(&fault.text);
+            let kind = FaultKind::Injected(fault.kind);
             present.push(Incident::new(fault.nodes.clone(), kind, fault.text.clone(), began(Some(fault.since))));
         }
-        for node in &view.nodes {
+        for node in view.nodes.iter().filter(|node| !node.is_unrecorded) {
             let is_change =
                 |it: &&ClusterEvent| matches!(it.kind, ClusterEventKind::RunState { node: id, .. } if id == node.id);
             let changed = events.iter().rfind(is_change).map(|event| event.at);
@@ -106,7 +107,7 @@ fn change_run_state(
         if *run_state == RunState::Running && matches!(kind, Kind::Unreachable | Kind::Paused | Kind::Sealed) {
             let text = Bound::Exact.ending(&kind.row().ended.replace("{}", &node.to_string()), lasted);
             let kind =
-                ClusterEventKind::Finding { node: Some(node), kind: kind.name().into(), text, lasted: Some(lasted) };
+                super::last_line(Some(node), kind, text, Ending { lasted, bound: Bound::Exact, is_restart: false });
             ending = Some(ClusterEvent { kind, ..event.clone() });
         }
         if !is_shown_by_views(view, kind) {
@@ -120,25 +121,23 @@ fn change_run_state(
 }
 
 fn add_finding(view: &ClusterView, event: &ClusterEvent, all: &mut Vec<Incident>) {
-    let ClusterEventKind::Finding { node, kind, text, lasted } = &event.kind else { return };
+    let ClusterEventKind::Finding { node, kind, text, ending } = &event.kind else { return };
     let Some(kind) = Kind::named(kind) else { return };
     // Outages have records of their own, with their phases.
     if is_shown_by_views(view, kind) || (kind.is_about_writes() && kind != Kind::WritesUnknown) {
         return;
     }
-    let began = event.at.saturating_sub(lasted.unwrap_or_default());
+    let began = event.at.saturating_sub(ending.map_or_default(|ending| ending.lasted));
     let mut incident = Incident::new(node.iter().copied().collect(), FaultKind::Found(kind), text.clone(), began);
-    if lasted.is_none() {
-        return all.push(incident);
-    }
+    let Some(ending) = ending else { return all.push(incident) };
 
     // Several links of one member can be down, and differ only in their beginnings.
     let mut open: Vec<_> = all.iter_mut().filter(|it| it.ended.is_none()).collect();
     open.retain(|it| (it.kind, &it.members) == (incident.kind, &incident.members));
     let known = open.into_iter().min_by_key(|it| it.began.abs_diff(began));
     incident.ended = Some(event.at);
-    incident.bound = Bound::of_ending(text);
-    incident.is_restart = kind.is(Trait::RunState) && text.contains(RESTARTS);
+    incident.bound = ending.bound;
+    incident.is_restart = ending.is_restart;
     if let Some(known) = known {
         *known = Incident { text: std::mem::take(&mut known.text), ..incident };
     } else {

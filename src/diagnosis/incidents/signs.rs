@@ -40,7 +40,7 @@ pub(super) struct Sign {
 impl Sign {
     fn new(subject: Subject, kind: Kind, text: String, began: ClusterTime) -> Self {
         let node = subject.members().first().copied();
-        let event = ClusterEventKind::Finding { node, kind: kind.name().to_owned(), text, lasted: None };
+        let event = ClusterEventKind::Finding { node, kind: kind.name().to_owned(), text, ending: None };
         let may_be_symptom = matches!(kind.row().role, Role::Symptom | Role::SideEffect)
             || kind.is(Trait::Partition)
             || kind.is(Trait::Timed)

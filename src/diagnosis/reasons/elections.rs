@@ -9,7 +9,7 @@ use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::outages::{is_transfer, outage_cause};
 use crate::diagnosis::verdict::{Verdict, verdict};
 use crate::model::journal::unplanned_restarts;
-use crate::model::{ClusterEventKind, ClusterView, FaultKind, Hosting, OutagePhases, SessionMode};
+use crate::model::{ClusterEventKind, ClusterView, FaultKind, Hosting, InjectedKind, OutagePhases, SessionMode};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId, Term};
 use crate::util::time::ClusterDuration;
@@ -18,7 +18,7 @@ use crate::util::time::ClusterDuration;
 const RECENT_WINDOW: ClusterDuration = ClusterDuration::from_secs(120);
 
 /// The window in which repeated elections or restarts are worth a warning.
-const WARNING_WINDOW: ClusterDuration = ClusterDuration::from_secs(60);
+pub(crate) const WARNING_WINDOW: ClusterDuration = ClusterDuration::from_secs(60);
 
 /// The thresholds for warning that the leader changes too often. Each is a number of unplanned
 /// elections and a window. The shorter window lets the warning clear sooner after a brief burst.
@@ -89,7 +89,7 @@ impl Evidence<'_> {
         let between = previous.since..=elected.since;
         let mut is_impaired = false;
         for fault in history.faults() {
-            let splits = matches!(fault.kind, FaultKind::Partition | FaultKind::Isolation);
+            let splits = matches!(fault.kind, FaultKind::Injected(InjectedKind::Partition | InjectedKind::Isolation));
             let stops = matches!(fault.kind, FaultKind::Found(Kind::Down | Kind::Paused));
             if splits || (stops && (is_owner || !view.is_polled())) {
                 if between.contains(&fault.began) || fault.ended.is_some_and(|ended| between.contains(&ended)) {

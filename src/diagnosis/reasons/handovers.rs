@@ -3,7 +3,7 @@
 use super::reason::{Handover, HandoverKind};
 use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::outages::is_transfer;
-use crate::model::journal::is_shutdown;
+use crate::model::ClusterEventKind;
 use crate::raft::event::StepDownReason;
 use crate::raft::{EventKind, NodeId, Term};
 use crate::util::time::ClusterDuration;
@@ -55,6 +55,8 @@ impl Evidence<'_> {
     /// Returns how long ago each requested shutdown of a node was, oldest first.
     fn shutdowns_ago(&self, id: NodeId) -> impl Iterator<Item = ClusterDuration> {
         let events = self.view.history.journals.events.iter();
-        events.filter(move |earlier| is_shutdown(&earlier.event.kind, id)).map(|earlier| earlier.ago(self.view.now))
+        events
+            .filter(move |earlier| earlier.event.kind == ClusterEventKind::ShuttingDown { node: id })
+            .map(|earlier| earlier.ago(self.view.now))
     }
 }

@@ -86,7 +86,7 @@ impl Evidence<'_> {
             Some(format!("{to} has received nothing from {from} for at least {}", age(self.closed_for(from, to)?)))
         };
         let lines = match (problem, &member.run_state) {
-            (NodeProblem::Halted, RunState::Halted { reason }) => [Some(format!("{node} halted: {reason}")), None],
+            (NodeProblem::Halted, RunState::Halted { reason, .. }) => [Some(format!("{node} halted: {reason}")), None],
             (NodeProblem::Reported(Cause::NotReady), RunState::Unreachable { reason, .. }) => {
                 let contact = if is_lost_by_peers(member) { "have lost contact" } else { "are in contact" };
                 let peers = member.indirect().peers.map(|_| format!("the other members {contact} with {node}"));

@@ -11,7 +11,7 @@ use crate::model::coverage::Coverage;
 pub struct CoverageDocument {
     watched_us: Number,
     past_us: Option<Number>,
-    measured: Vec<&'static str>,
+    measured: Vec<String>,
     not_checked: Vec<String>,
     unconfirmed: Vec<String>,
 }

@@ -280,7 +280,7 @@ impl StatusDocument {
 /// Returns the sanitized reason why a node is halted or unreachable.
 pub(super) fn run_state_reason(run_state: &RunState) -> Option<String> {
     match run_state {
-        RunState::Halted { reason } | RunState::Unreachable { reason, .. } => Some(safe(reason)),
+        RunState::Halted { reason, .. } | RunState::Unreachable { reason, .. } => Some(safe(reason)),
         RunState::Connecting
         | RunState::Starting
         | RunState::Running

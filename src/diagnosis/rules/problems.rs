@@ -8,10 +8,10 @@ use crate::diagnosis::kind::{Kind, Resource};
 use crate::diagnosis::reasons::next_step::NextStep;
 use crate::diagnosis::reasons::reason::NodeProblem;
 use crate::diagnosis::text::reason::describe_problems;
-use crate::model::HaltCause;
+use crate::model::HaltReason;
 use crate::model::hindrance::Hindrance;
 use crate::model::timing::{SECOND_LOOK, SUSPECT_POLL};
-use crate::model::{Cause, ConnectFailure, FaultKind, Figure, Hosting};
+use crate::model::{Cause, ConnectFailure, Figure, Hosting, InjectedKind};
 use crate::raft::NodeId;
 use crate::util::time::ClusterDuration;
 
@@ -37,7 +37,7 @@ pub(super) fn finding(evidence: &Evidence<'_>, node: NodeId, problem: &NodeProbl
     }
     let mut faults = evidence.view.faults.iter().filter(|fault| fault.nodes.contains(&node));
     if *problem == NodeProblem::Down
-        && let Some(fault) = faults.find(|fault| FaultKind::of_command(&fault.text) == FaultKind::TimedCrash)
+        && let Some(fault) = faults.find(|fault| fault.kind == InjectedKind::TimedCrash)
     {
         let _ = write!(text, " by an injected fault ({})", fault.text);
     }
@@ -122,9 +122,13 @@ impl Evidence<'_> {
             NodeProblem::Unreachable { failure: ConnectFailure::Refused | ConnectFailure::NoAnswer, .. } => {
                 Some(Resource::Process)
             }
-            NodeProblem::Halted => {
-                self.view.node(node)?.run_state.has_halted_for(HaltCause::DiskFull).then_some(Resource::Space)
-            }
+            NodeProblem::Halted => self
+                .view
+                .node(node)?
+                .run_state
+                .halt_cause()
+                .is_some_and(HaltReason::is_full_disk)
+                .then_some(Resource::Space),
             _ => problem.kind().row().resource,
         }
     }

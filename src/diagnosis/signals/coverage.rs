@@ -141,7 +141,7 @@ fn add_resources(evaluator: &Evaluator<'_>, session_began: UnixTime, coverage: &
             view.nodes.iter().filter(|node| !is_measured(evaluator, checked, node, session_began)).collect();
         let mut members = String::new();
         if missing.len() < view.nodes.len() {
-            coverage.measured.push(plural);
+            coverage.measured.push(plural.to_owned());
             members = format!(" of {}", format_node_ids(missing.iter().map(|node| &node.id)));
         }
         if missing.is_empty() || (checked == Resource::Network && view.nodes.len() == 1) {

@@ -160,7 +160,7 @@ fn every_step_for_a_member_that_is_down_leads_to_its_log() {
     type Fault = fn(&mut ClusterView);
     let faults: [(&str, Fault); 9] = [
         ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) }),
-        ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: "a reason".into() }),
+        ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: "a reason".into(), cause: None }),
         ("refuses connections", |view| disconnect(view, 0, ConnectFailure::Refused)),
         ("times out", |view| disconnect(view, 0, ConnectFailure::Timeout)),
         ("frozen", |view| disconnect(view, 0, ConnectFailure::NoAnswer)),

@@ -6,7 +6,6 @@ use std::time::Duration;
 use crate::diagnosis::reasons::elections::flapping;
 use crate::diagnosis::report::why::WhyDocument;
 use crate::model::history::EarlierEvent;
-use crate::model::journal::SHUTDOWN_NOTE;
 use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Topic};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Cause, Event, EventKind, MessageKind, NodeId, Term};
@@ -50,7 +49,7 @@ impl Journals {
     }
 
     fn shut_down(self, node: u64) -> Self {
-        self.add(ClusterEventKind::Note { node: NodeId(node), note: SHUTDOWN_NOTE.into() })
+        self.add(ClusterEventKind::ShuttingDown { node: NodeId(node) })
     }
 
     fn why(&self) -> String {

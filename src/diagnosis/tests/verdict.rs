@@ -162,7 +162,7 @@ fn any_view(seed: u64) -> ClusterView {
             node.run_state = match rng.below(5) {
                 0 => RunState::Crashed { at: RealTime::from_micros(1) },
                 1 => RunState::Paused,
-                2 => RunState::Halted { reason: "its disk failed".into() },
+                2 => RunState::Halted { reason: "its disk failed".into(), cause: None },
                 3 => RunState::Starting,
                 _ => RunState::Unreachable { since: RealTime::from_micros(1), reason: "refused".into() },
             };

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::{Advice, AlertReport, DrillReport, ForecastResult, Outage, StepReport};
 use crate::diagnosis::{self, Kind};
 use crate::drill::PACE;
+use crate::drill::spec::condition::Metric;
 use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::model::{ClusterView, TICK, impact};
@@ -198,8 +199,9 @@ fn outage_advice(step: &StepReport, outage: &Outage, timeout: Duration) -> Optio
             "check the new leader's disk and how clients discover the leader",
         ));
     }
-    let is_too_long =
-        step.expect.iter().any(|it| it.status == ConditionStatus::Failed && it.condition.starts_with("outage"));
+    let failed = step.expect.iter().filter(|result| result.status == ConditionStatus::Failed);
+    let mut failed = failed.filter_map(|result| result.condition.parse::<DrillCondition>().ok());
+    let is_too_long = failed.any(|condition| condition.metric == Metric::Outage);
     (outage.detect > total / 2 && (timeout > LONG_ELECTION_TIMEOUT || is_too_long)).then(|| {
         let reported = step.write_outage.and_then(|outage| outage.detect);
         let detect = duration(reported.map_or(outage.detect, |detect| PACE.to_real(detect)));

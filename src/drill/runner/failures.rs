@@ -202,7 +202,7 @@ impl FailureMonitor {
         }
         if has_died(node) {
             let state = match &node.run_state {
-                RunState::Unreachable { reason, .. } | RunState::Halted { reason } => reason,
+                RunState::Unreachable { reason, .. } | RunState::Halted { reason, .. } => reason,
                 other => other.name(),
             };
             let text = format!("{id} failed ({state}){}", self.describe_origin(view, id));

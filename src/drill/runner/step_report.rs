@@ -100,10 +100,7 @@ fn proof(run: &StepRun) -> Option<FaultProof> {
         return None;
     }
     if let Some(remains) = &run.remains {
-        return Some(FaultProof {
-            verified: false,
-            evidence: format!("the fault persisted after it was undone: {remains}"),
-        });
+        return Some(FaultProof::missing(format!("the fault persisted after it was undone: {remains}")));
     }
     let proofs: Vec<_> = run.claims.iter().map(|claim| claim.verify(&run.measured)).collect();
     let mut proof = combine_proofs(&proofs);

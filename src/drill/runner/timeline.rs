@@ -118,9 +118,15 @@ impl<'a> Timeline<'a> {
 
     /// Adds an operation to the recording, so that `export --script` can reproduce it.
     pub(super) fn record_operation(&self, at: Duration, text: &str, before: &ClusterView) {
-        let line = format!("$ {text}: run by the drill");
+        let result = Some("run by the drill".to_owned());
         let just_after = before.now + ClusterDuration::from_micros(1);
-        self.record(at, || Record::Answer { at: just_after, line, is_ok: true, is_milestone: false });
+        self.record(at, || Record::Answer {
+            at: just_after,
+            command: text.to_owned(),
+            result,
+            is_ok: true,
+            is_milestone: false,
+        });
     }
 
     fn record(&self, at: Duration, record: impl FnOnce() -> Record) {

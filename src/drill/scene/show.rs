@@ -74,6 +74,8 @@ pub struct Show {
     awaited_id: Option<OperationId>,
     /// Whether the show must wait for a response to its most recent operation.
     is_awaited: bool,
+    /// Whether that operation only stops, resumes or paces the clock, so that its answer is not worth showing.
+    changes_clock: bool,
     /// The time of the last operation that was sent to reset the cluster.
     last_reset: Option<RealTime>,
     /// Whether the presenter has tried to advance before the step was complete. A second attempt
@@ -104,6 +106,7 @@ impl Show {
             unanswered: Vec::new(),
             awaited_id: None,
             is_awaited: false,
+            changes_clock: false,
             last_reset: None,
             skip_requested: false,
             answer: String::new(),
@@ -138,6 +141,12 @@ impl Show {
         if self.awaited_id.is_some() {
             return None;
         }
+        let operation = self.proceed(view, grammar)?;
+        self.changes_clock = operation.changes_clock();
+        Some(operation)
+    }
+
+    fn proceed(&mut self, view: &ClusterView, grammar: Grammar) -> Option<Operation> {
         match &mut self.phase {
             Phase::Preparing => self.prepare(view),
             Phase::Running(done) => {
@@ -356,7 +365,7 @@ impl Show {
             if !answer.is_ok() {
                 self.error = Some(text.clone());
             }
-            if !narrate::is_clock_setting(&text) {
+            if !(self.changes_clock && answer.is_ok()) {
                 self.answer = text;
             }
         }

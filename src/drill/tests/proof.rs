@@ -249,24 +249,24 @@ fn clock_skew_is_verified_by_reported_time() {
 
 #[test]
 fn byte_flip_is_verified_only_if_restarted_node_reports_log_damage() {
-    let started = |epoch: u64, notes: &[&str]| {
+    let started = |epoch: u64, damage: Option<&str>| {
         let mut view = views::healthy(3);
         views::change(&mut view.nodes[0], |native| {
             native.status.epoch = Epoch(epoch);
-            native.notes = notes.iter().map(|note| (*note).to_owned()).collect();
+            native.notes = vec!["the node did not close its store, and nothing is damaged".to_owned()];
+            native.damage = damage.map(str::to_owned);
         });
         take_readings(&view)
     };
-    let unclean = "the node did not close its store when it last stopped";
-    let verify = |epoch, notes: &[&str]| {
+    let verify = |epoch, damage| {
         proof("flip-byte n1 log", |measured| {
-            measured.before = started(1, &[]);
-            measured.after = started(epoch, notes);
+            measured.before = started(1, None);
+            measured.after = started(epoch, damage);
         })
     };
-    assert!(verify(2, &[unclean, "the log is damaged: the chain breaks"]).verified);
-    assert!(!verify(2, &[unclean]).verified, "a crash alone is not damage");
-    assert!(!verify(1, &["the log is damaged: the chain breaks"]).verified, "that was known before");
+    assert!(verify(2, Some("the chain breaks")).verified);
+    assert!(!verify(2, None).verified, "a crash alone is not damage");
+    assert!(!verify(1, Some("the chain breaks")).verified, "that was known before");
 }
 
 #[test]

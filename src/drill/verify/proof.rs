@@ -32,18 +32,14 @@ use crate::diagnosis::{self, Presence};
 use crate::drill::PACE;
 use crate::drill::report::measured::per_second;
 use crate::drill::spec::fault::StepFault;
-use crate::model::HaltCause;
 use crate::model::{
-    ClockRate, ClusterView, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState, Target,
+    ClockRate, ClusterView, HaltReason, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState,
+    Target,
 };
 use crate::raft::{Epoch, NodeId};
 use crate::transport::faults::Rules;
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime, whole_micros};
 use crate::util::units::{counted, duration, size};
-
-/// A node reports the storage problems that it finds at startup only as text. This word in that
-/// text indicates corruption.
-const NOTE_DAMAGED: &str = "damaged";
 
 /// The observable effect that a fault should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +49,7 @@ pub(crate) enum FaultClaim {
     /// These nodes are down.
     Down(Vec<NodeId>),
     /// These nodes halt for the given cause.
-    Halted(Vec<NodeId>, HaltCause),
+    Halted(Vec<NodeId>, HaltReason),
     /// These nodes are paused.
     Paused(Vec<NodeId>),
     /// Disk writes on these nodes are delayed by the given time.
@@ -104,6 +100,21 @@ pub(crate) struct FaultProof {
     pub verified: bool,
     /// A description of the measurements.
     pub evidence: String,
+}
+
+impl FaultProof {
+    const fn found(evidence: String) -> Self {
+        Self { verified: true, evidence }
+    }
+
+    /// The measurements do not show the fault.
+    pub(crate) fn missing(evidence: impl Into<String>) -> Self {
+        Self { verified: false, evidence: evidence.into() }
+    }
+
+    const fn found_if(verified: bool, evidence: String) -> Self {
+        Self { verified, evidence }
+    }
 }
 
 /// The measurements taken before, during and after a fault.
@@ -175,10 +186,9 @@ pub(crate) struct Reading {
     is_leaderless: bool,
     /// The leader that the node names.
     leader: Option<NodeId>,
-    /// The state of a node that has halted.
-    halted: Option<RunState>,
-    /// The problems that the node's storage found at startup.
-    notes: Vec<String>,
+    halt_cause: Option<HaltReason>,
+    /// What the node found damaged when it started.
+    damage: Option<String>,
     /// The time on the node's own clock.
     clock: ClusterTime,
     commit: u64,
@@ -248,8 +258,8 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
                 node.run_state,
                 RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Unreachable { .. }
             ),
-            halted: matches!(node.run_state, RunState::Halted { .. }).then(|| node.run_state.clone()),
-            notes: node.native.as_ref().map_or_default(|native| native.notes.clone()),
+            halt_cause: node.run_state.halt_cause(),
+            damage: node.native.as_ref().and_then(|native| native.damage.clone()),
             clock,
             commit: node.commit.map_or(0, |index| index.0),
             age: node.connection.as_ref().and_then(|reach| reach.age),
@@ -295,8 +305,8 @@ impl FaultClaim {
         let all = LinkRule::Cut { kind: None };
         match operation {
             Operation::Crash(target) => nodes(target).map(Self::Down),
-            Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, HaltCause::InjectedFault)),
-            Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, HaltCause::DiskFull)),
+            Operation::FailDisk(target) => Ok(Self::Halted(nodes(target)?, HaltReason::Injected)),
+            Operation::FillDisk(target) => Ok(Self::Halted(nodes(target)?, HaltReason::InjectedNoSpace)),
             Operation::Pause(target) => nodes(target).map(Self::Paused),
             Operation::SlowDisk { node, delay } if !delay.is_zero() => {
                 nodes(node).map(|nodes| Self::SlowDisk(nodes, *delay))
@@ -384,17 +394,11 @@ impl FaultClaim {
 
     /// Checks whether the measurements show the expected effect.
     pub(crate) fn verify(&self, measured: &Measurements) -> FaultProof {
-        let (verified, evidence) = match self {
+        match self {
             Self::Cut(links) if !measured.has_counters() => verify_leader_loss(links, measured),
             Self::Cut(links) => verify_cut(links, measured),
             Self::Down(nodes) => verify_down(nodes, measured),
-            Self::Halted(nodes, cause) => match nodes.iter().find(|node| !has_halted_for(**node, *cause, measured)) {
-                Some(node) => (
-                    false,
-                    format!("{node} did not halt with the expected reason: {}", cause.phrase().trim_end_matches(": ")),
-                ),
-                None => verify_down(nodes, measured),
-            },
+            Self::Halted(nodes, cause) => verify_halt(nodes, *cause, measured),
             Self::Paused(nodes) => verify_paused(nodes, measured),
             Self::SlowDisk(nodes, delay) => verify_slow_disk(nodes, *delay, measured),
             Self::Clock(nodes, rate) => verify_clock_skew(nodes, *rate, measured),
@@ -413,8 +417,7 @@ impl FaultClaim {
             }
             Self::Degraded(links, LinkRule::Corrupt { .. }) => verify_message_corruption(links, measured),
             Self::Degraded(links, rule) => verify_probe_share(links, *rule, measured),
-        };
-        FaultProof { verified, evidence }
+        }
     }
 }
 
@@ -436,7 +439,7 @@ fn arrived(
 
 /// Verifies that nothing arrived on the cut links. At least one link must have been in use before,
 /// because silence on an idle link proves nothing.
-fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, String) {
+fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> FaultProof {
     let mut used = 0;
     let mut before = 0;
     let (unit, units) = if measured.is_polled() { ("byte", "bytes") } else { ("message", "messages") };
@@ -445,17 +448,19 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
         match arrived(*link, &measured.early, &measured.late) {
             Some(0) => {}
             Some(count) => {
-                return (false, format!("{count} {units} from {from} reached {to} although the link was cut"));
+                return FaultProof::missing(format!(
+                    "{count} {units} from {from} reached {to} although the link was cut"
+                ));
             }
             // A hook's fault may also disconnect `to` from the console, so its counts are
             // unavailable. If the reverse link is cut too, rely on that link for the evidence.
             None if links.contains(&(to, from)) && measured.late.get(&to).is_some_and(|reading| reading.is_down) => {
                 continue;
             }
-            None => return (false, format!("{to} did not report its traffic from {from}")),
+            None => return FaultProof::missing(format!("{to} did not report its traffic from {from}")),
         }
         if let Some(ProbeCounts { arrived: count @ 1.., .. }) = probes_during_fault(*link, measured) {
-            return (false, format!("{count} probes from {from} reached {to} although the link was cut"));
+            return FaultProof::missing(format!("{count} probes from {from} reached {to} although the link was cut"));
         }
         let carried = arrived(*link, &measured.long_before, &measured.before).unwrap_or(0);
         // A link between followers carries no Raft messages, only one probe per second. Count the
@@ -469,39 +474,46 @@ fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, Str
         before += carried;
     }
     if used == 0 {
-        return (false, "the links were already idle, so the cut cannot be verified".to_owned());
+        return FaultProof::missing("the links were already idle, so the cut cannot be verified");
     }
     let links = counted(used, "link", "links");
     let before = if before > 0 { counted(before as usize, unit, units) } else { "probes".to_owned() };
-    (true, format!("no message arrived for {} on {links} that had carried {before}", duration(measured.duration)))
+    FaultProof::found(format!(
+        "no message arrived for {} on {links} that had carried {before}",
+        duration(measured.duration)
+    ))
 }
 
 /// Verifies a cut without traffic counters. A node at one end must still answer the console, and
 /// have lost contact with the leader at the other.
-fn verify_leader_loss(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, String) {
+fn verify_leader_loss(links: &[(NodeId, NodeId)], measured: &Measurements) -> FaultProof {
     for (from, to) in links {
         if let Some((leader, node)) = measured.late.get(from).zip(measured.late.get(to))
             && leader.is_leader
             && node.is_leaderless
         {
-            return (true, format!("{to} answered the console but had lost its leader, while {from} led the others"));
+            return FaultProof::found(format!(
+                "{to} answered the console but had lost its leader, while {from} led the others"
+            ));
         }
     }
     let message = "no member was seen to lose its leader. The target must stay reachable from the console, \
                    and `ttl` must cover an election";
-    (false, message.to_owned())
+    FaultProof::missing(message)
 }
 
 /// Verifies that each node was down, and was later restarted or removed.
-fn verify_down(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
+fn verify_down(nodes: &[NodeId], measured: &Measurements) -> FaultProof {
     let mut evidence = Vec::new();
     for node in nodes {
         let was_down = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).is_some_and(|reading| reading.is_down);
         if !was_down(&measured.early) && !was_down(&measured.late) {
-            return (false, format!("{node} was not reported down"));
+            return FaultProof::missing(format!("{node} was not reported down"));
         }
         if measured.late.contains_key(node) && !was_down(&measured.late) {
-            return (false, format!("{node} came back while the fault was active: a supervisor may have restarted it"));
+            return FaultProof::missing(format!(
+                "{node} came back while the fault was active: a supervisor may have restarted it"
+            ));
         }
         if !measured.after.contains_key(node) {
             evidence.push(format!("{node} was down until it was removed"));
@@ -517,25 +529,34 @@ fn verify_down(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
             }
             Some((after, before)) if before.is_polled && before.process.is_none() && !after.is_down => {
                 if !measured.closed.contains(node) {
-                    return (
-                        false,
-                        format!("{node} was silent, but refused no connection, so it may have kept running"),
-                    );
+                    return FaultProof::missing(format!(
+                        "{node} was silent, but refused no connection, so it may have kept running"
+                    ));
                 }
                 evidence.push(format!("{node} refused connections, and then returned"));
             }
-            _ => return (false, format!("{node} was reported down, but has not restarted")),
+            _ => return FaultProof::missing(format!("{node} was reported down, but has not restarted")),
         }
     }
-    (true, evidence.join("; "))
+    FaultProof::found(evidence.join("; "))
 }
 
-fn has_halted_for(node: NodeId, cause: HaltCause, measured: &Measurements) -> bool {
-    let halted = measured.late.get(&node).and_then(|reading| reading.halted.as_ref());
-    halted.is_some_and(|state| state.has_halted_for(cause))
+/// Verifies that each node halted for the given cause, and was later restarted or removed.
+fn verify_halt(nodes: &[NodeId], expected: HaltReason, measured: &Measurements) -> FaultProof {
+    for node in nodes {
+        let cause = measured.late.get(node).and_then(|reading| reading.halt_cause);
+        let is_expected = if expected.is_full_disk() { HaltReason::is_full_disk } else { HaltReason::is_injected };
+        if !cause.is_some_and(is_expected) {
+            return FaultProof::missing(format!(
+                "{node} did not halt with the expected reason: {}",
+                expected.describe()
+            ));
+        }
+    }
+    verify_down(nodes, measured)
 }
 
-fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
+fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> FaultProof {
     let mut evidence = Vec::new();
     for node in nodes {
         match measured.late.get(node).and_then(|reading| reading.age) {
@@ -543,7 +564,7 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
                 evidence.push(format!("{node} reported nothing for {}", duration(age)));
             }
             Some(age) => {
-                return (false, format!("{node} sent a report {} before the fault expired", duration(age)));
+                return FaultProof::missing(format!("{node} sent a report {} before the fault expired", duration(age)));
             }
             None if measured.is_polled() && !measured.late.contains_key(node) => {
                 evidence.push(format!("{node} was silent until the others dropped it from the cluster"));
@@ -556,17 +577,17 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
                 let during = sent(&measured.early, &measured.late);
                 let text = format!("{node} sent {during} messages during the fault, and {before} before it");
                 if during > 0 || before == 0 {
-                    return (false, text);
+                    return FaultProof::missing(text);
                 }
                 evidence.push(text);
             }
         }
     }
-    (true, evidence.join("; "))
+    FaultProof::found(evidence.join("; "))
 }
 
 /// Verifies that the median wait for a disk write was at least a quarter of the requested delay.
-fn verify_slow_disk(nodes: &[NodeId], delay: ClusterDuration, measured: &Measurements) -> (bool, String) {
+fn verify_slow_disk(nodes: &[NodeId], delay: ClusterDuration, measured: &Measurements) -> FaultProof {
     let mut evidence = Vec::new();
     // Cap the expected delay at the fault's duration, because no longer wait can be observed.
     let wanted = whole_micros(PACE.to_real(delay).min(measured.duration) / 4);
@@ -576,49 +597,50 @@ fn verify_slow_disk(nodes: &[NodeId], delay: ClusterDuration, measured: &Measure
         let median = waits.get(waits.len() / 2).copied().unwrap_or_default();
         let message = format!("the median wait for a disk write on {node} was {}", duration(median));
         if median < wanted {
-            return (false, message);
+            return FaultProof::missing(message);
         }
         evidence.push(message);
     }
-    (true, evidence.join("; "))
+    FaultProof::found(evidence.join("; "))
 }
 
 /// Verifies that each clock ran within 15% of the requested rate, and closer to it than to normal.
-fn verify_clock_skew(nodes: &[NodeId], rate: ClockRate, measured: &Measurements) -> (bool, String) {
+fn verify_clock_skew(nodes: &[NodeId], rate: ClockRate, measured: &Measurements) -> FaultProof {
     let requested = f64::from(rate.node) / f64::from(rate.cluster);
     let mut evidence = Vec::new();
     for node in nodes {
         let clock = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).map(|reading| reading.clock);
         let Some((first, last)) = clock(&measured.early).zip(clock(&measured.late)) else {
-            return (false, format!("{node} did not report its clock"));
+            return FaultProof::missing(format!("{node} did not report its clock"));
         };
         let observed = last.since(first).as_micros() as f64 / measured.cluster_duration.as_micros().max(1) as f64;
         let message =
             format!("the clock on {node} ran at {observed:.2} times normal speed (requested: {requested:.2})");
         if (observed - requested).abs() > (requested * 0.15).min((requested - 1.0).abs() / 2.0) {
-            return (false, message);
+            return FaultProof::missing(message);
         }
         evidence.push(message);
     }
-    (true, evidence.join("; "))
+    FaultProof::found(evidence.join("; "))
 }
 
 /// Verifies that each node reported the corruption when it restarted.
-fn verify_disk_corruption(nodes: &[NodeId], measured: &Measurements) -> (bool, String) {
+fn verify_disk_corruption(nodes: &[NodeId], measured: &Measurements) -> FaultProof {
     let mut evidence = Vec::new();
     for node in nodes {
         let start = |readings: &BTreeMap<NodeId, Reading>| readings.get(node).and_then(|reading| reading.epoch);
-        let notes = measured.after.get(node).filter(|_| start(&measured.after) > start(&measured.before));
-        let Some(note) = notes.and_then(|after| after.notes.iter().find(|note| note.contains(NOTE_DAMAGED))) else {
-            return (false, format!("{node} did not report any damage when it started"));
+        let has_restarted = start(&measured.after) > start(&measured.before);
+        let damage = measured.after.get(node).and_then(|after| after.damage.as_ref());
+        let (true, Some(note)) = (has_restarted, damage) else {
+            return FaultProof::missing(format!("{node} did not report any damage when it started"));
         };
         evidence.push(format!("{node} reported at startup: {note}"));
     }
-    (true, evidence.join("; "))
+    FaultProof::found(evidence.join("; "))
 }
 
 /// Verifies that the commit rate rose sharply, or that requests were queued or refused.
-fn verify_overload(measured: &Measurements) -> (bool, String) {
+fn verify_overload(measured: &Measurements) -> FaultProof {
     let highest =
         |readings: &BTreeMap<NodeId, Reading>| readings.values().map(|reading| reading.commit).max().unwrap_or(0);
     let commit_rate = |from, to, took| per_second(highest(to).saturating_sub(highest(from)), took);
@@ -635,7 +657,10 @@ fn verify_overload(measured: &Measurements) -> (bool, String) {
         "{committed} entries per second were committed (baseline: {baseline}); the leader's median queue \
          was {during} requests{refused} (baseline: {before})"
     );
-    (committed > OVERLOAD_FACTOR * baseline + OVERLOAD_COMMIT_MARGIN || waited || measured.was_busy, message)
+    FaultProof::found_if(
+        committed > OVERLOAD_FACTOR * baseline + OVERLOAD_COMMIT_MARGIN || waited || measured.was_busy,
+        message,
+    )
 }
 
 /// Returns whether `rule` affects messages without dropping all of them.
@@ -675,9 +700,9 @@ fn is_probed_often(sent: u64, lasted: Duration) -> bool {
 
 /// Verifies a link delay by checking that the clients' latency rose. This is used for external
 /// engines, which have no link probes.
-fn verify_client_latency(delay: ClusterDuration, measured: &Measurements) -> (bool, String) {
-    let Some(slowdown) = measured.slowdown else { return (false, "the clients measured no latency".to_owned()) };
-    (
+fn verify_client_latency(delay: ClusterDuration, measured: &Measurements) -> FaultProof {
+    let Some(slowdown) = measured.slowdown else { return FaultProof::missing("the clients measured no latency") };
+    FaultProof::found_if(
         slowdown >= PACE.to_real(delay * 4 / 5),
         format!("the clients' median latency rose by {}, with a delay of {}", duration(slowdown), duration(delay)),
     )
@@ -689,7 +714,7 @@ fn verify_delay(
     delay: ClusterDuration,
     jitter: ClusterDuration,
     measured: &Measurements,
-) -> (bool, String) {
+) -> FaultProof {
     let pairs: BTreeSet<_> = links.iter().map(|(from, to)| (*from.min(to), *from.max(to))).collect();
     let noise = PACE.to_cluster(NOISE);
     let mut min = ClusterDuration::MAX;
@@ -699,7 +724,7 @@ fn verify_delay(
         let trips: Vec<_> = both.iter().filter_map(|link| probes_during_fault(*link, measured)).collect();
         let count: u64 = trips.iter().map(|counts| counts.round_trips).sum();
         if count < ROUND_TRIPS_MIN {
-            return (false, format!("{one} and {other} measured too few round trips ({count})"));
+            return FaultProof::missing(format!("{one} and {other} measured too few round trips ({count})"));
         }
         let total: ClusterDuration =
             trips.iter().map(|counts| ClusterDuration::from_micros(counts.round_trips_us)).sum();
@@ -711,22 +736,21 @@ fn verify_delay(
         if !(wanted.0..=wanted.1).contains(&grown) {
             let grown = duration(grown);
             let requested = duration(delay * directions);
-            return (
-                false,
-                format!("round trips between {one} and {other} took {grown} longer (requested: {requested})"),
-            );
+            return FaultProof::missing(format!(
+                "round trips between {one} and {other} took {grown} longer (requested: {requested})"
+            ));
         }
         min = min.min(grown);
         max = max.max(grown);
     }
     let min = duration(min);
     let max = duration(max);
-    (true, format!("round trips on {} took {min} to {max} longer", counted(links.len(), "link", "links")))
+    FaultProof::found(format!("round trips on {} took {min} to {max} longer", counted(links.len(), "link", "links")))
 }
 
 /// Verifies that the busiest link was saturated at the bandwidth limit, and had exceeded the limit
 /// before the fault.
-fn verify_bandwidth(links: &[(NodeId, NodeId)], limit: u64, measured: &Measurements) -> (bool, String) {
+fn verify_bandwidth(links: &[(NodeId, NodeId)], limit: u64, measured: &Measurements) -> FaultProof {
     let bytes = |readings: &BTreeMap<NodeId, Reading>, (from, to): (NodeId, NodeId)| {
         Some(readings.get(&to)?.probed.get(&from)?.counts.message_bytes)
     };
@@ -736,12 +760,12 @@ fn verify_bandwidth(links: &[(NodeId, NodeId)], limit: u64, measured: &Measureme
         Some((per_second(during, measured.duration), per_second(before, measured.baseline_duration), *link))
     };
     let Some((max, before, (from, to))) = links.iter().filter_map(speeds).max() else {
-        return (false, "no node reported its incoming traffic".to_owned());
+        return FaultProof::missing("no node reported its incoming traffic");
     };
     let [most_shown, before_shown, requested] = [max, before, limit].map(size);
     let message = format!("{from}>{to} carried {most_shown} per second (baseline: {before_shown}, limit: {requested})");
     if before < limit / 5 * 6 || max < limit / 2 {
-        return (false, format!("{message}: the load is too low to reach the limit"));
+        return FaultProof::missing(format!("{message}: the load is too low to reach the limit"));
     }
     // Low traffic does not prove the bandwidth limit, because a busy host can cause it too. Nodes
     // probe a link more often while it has a fault, so also check the probe rate. Probes can be
@@ -749,13 +773,13 @@ fn verify_bandwidth(links: &[(NodeId, NodeId)], limit: u64, measured: &Measureme
     let sent =
         [(from, to), (to, from)].into_iter().filter_map(|link| Some(probes_during_fault(link, measured)?.sent)).max();
     if !is_probed_often(sent.unwrap_or(0), measured.duration) {
-        return (false, format!("{message}, but {from} and {to} probed the link as if it had no fault"));
+        return FaultProof::missing(format!("{message}, but {from} and {to} probed the link as if it had no fault"));
     }
-    (max <= limit / 5 * 6, message)
+    FaultProof::found_if(max <= limit / 5 * 6, message)
 }
 
 /// Verifies that the receivers discarded corrupt messages during the fault, and none before it.
-fn verify_message_corruption(links: &[(NodeId, NodeId)], measured: &Measurements) -> (bool, String) {
+fn verify_message_corruption(links: &[(NodeId, NodeId)], measured: &Measurements) -> FaultProof {
     let receivers: BTreeSet<_> = links.iter().map(|(_, to)| to).collect();
     let discarded = |first: &BTreeMap<NodeId, Reading>, last: &BTreeMap<NodeId, Reading>| -> u64 {
         let count =
@@ -766,21 +790,20 @@ fn verify_message_corruption(links: &[(NodeId, NodeId)], measured: &Measurements
     let during = discarded(&measured.early, &measured.late);
     let messages = counted(during as usize, "message", "messages");
     if before > 0 {
-        return (
-            false,
-            format!("receivers had already discarded {before} before the fault, and discarded {messages} during it"),
-        );
+        return FaultProof::missing(format!(
+            "receivers had already discarded {before} before the fault, and discarded {messages} during it"
+        ));
     }
-    (during > 0, format!("receivers discarded {messages} corrupted in transit"))
+    FaultProof::found_if(during > 0, format!("receivers discarded {messages} corrupted in transit"))
 }
 
 /// Verifies that the share of lost, duplicated or reordered probes matches the rule, within 30% or
 /// three standard deviations.
-fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Measurements) -> (bool, String) {
+fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Measurements) -> FaultProof {
     let mut all = ProbeCounts::default();
     for link in links {
         let Some(counts) = probes_during_fault(*link, measured) else {
-            return (false, format!("{} did not count the probes from {}", link.1, link.0));
+            return FaultProof::missing(format!("{} did not count the probes from {}", link.1, link.0));
         };
         all.sent += counts.sent;
         all.arrived += counts.arrived;
@@ -792,7 +815,7 @@ fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Mea
         LinkRule::Duplicate { per_million } => ("arrived twice", all.duplicated, all.arrived, per_million),
         LinkRule::Reorder { per_million } => ("were reordered", all.reordered, all.arrived, per_million),
         LinkRule::Cut { .. } | LinkRule::Delay { .. } | LinkRule::Corrupt { .. } | LinkRule::Bandwidth { .. } => {
-            return (false, "this fault has no percentage to verify".to_owned());
+            return FaultProof::missing("this fault has no percentage to verify");
         }
     };
     let requested = f64::from(requested) / 1e6;
@@ -804,7 +827,7 @@ fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Mea
         requested * 100.0
     );
     if by_chance >= requested {
-        return (false, format!("{message}; too few samples, so the fault must last longer"));
+        return FaultProof::missing(format!("{message}; too few samples, so the fault must last longer"));
     }
     // The reorder rule works by delaying probes. A delayed probe arrives out of order only if the
     // next one overtakes it, so accept a lower share than `requested`.
@@ -813,7 +836,7 @@ fn verify_probe_share(links: &[(NodeId, NodeId)], rule: LinkRule, measured: &Mea
     } else {
         requested - by_chance.max(requested * 0.3)
     };
-    (observed >= min && observed <= requested + by_chance.max(requested * 0.3), message)
+    FaultProof::found_if(observed >= min && observed <= requested + by_chance.max(requested * 0.3), message)
 }
 
 impl FaultClaim {
@@ -890,14 +913,4 @@ fn still_degraded(link: (NodeId, NodeId), rule: LinkRule, measured: &Measurement
     let longer = trip(&measured.late)?.saturating_sub(trip(&measured.before).unwrap_or_default());
     let is_slow = longer > (delay / 2).max(PACE.to_cluster(NOISE));
     is_slow.then(|| format!("a round trip between {from} and {to} still took {} longer", duration(longer)))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn disk_fault_verification_expects_messages_that_released_nodes_print() {
-        assert_eq!(NOTE_DAMAGED, "damaged");
-    }
 }

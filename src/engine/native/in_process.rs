@@ -373,8 +373,8 @@ impl InProcessCluster {
         task.service.spec.clock.set_frozen(false);
         if let Ended::Halted { message, reason: halt_reason } = end {
             tracing::error!(node = %id, why = %message, "the node halted");
-            task.service.set_run_state(RunState::Halted { reason: message.clone() });
-            task.service.journal_run_state(RunState::Halted { reason: message });
+            task.service.set_run_state(RunState::Halted { reason: message.clone(), cause: Some(halt_reason) });
+            task.service.journal_run_state(RunState::Halted { reason: message, cause: Some(halt_reason) });
             self.network.mesh.detach(id);
             if self.worst_halt != Some(HaltReason::Violation) && !halt_reason.is_intentional() {
                 self.worst_halt = Some(halt_reason);

@@ -121,7 +121,7 @@ fn member_state(state: &NodeState) -> MemberState {
         if kind.is_about_relative() {
             kind = AlarmKind::Other;
         }
-        if let AlarmKind::Halted { reason: text }
+        if let AlarmKind::Halted { reason: text, .. }
         | AlarmKind::Violation { evidence: text }
         | AlarmKind::Superseded { address: text } = &mut kind
         {

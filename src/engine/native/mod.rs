@@ -25,7 +25,7 @@ pub(crate) use simulated::exact::SeedPlan;
 #[cfg(feature = "console")]
 pub use simulated::exact::{BranchScripts, RunScript, RunScriptError, start_replayable};
 #[cfg(feature = "console")]
-pub(crate) use simulated::start as start_simulated;
+pub use simulated::start as start_simulated;
 pub use spec::{Disks, Spec};
 
 /// The prefix of the environment variables that configure `raft-tui node`.

@@ -23,6 +23,7 @@ use crate::machine;
 use crate::model::{Access, Capabilities, Hosting, NodeView, Pace, RunState, StoredFile, Supported};
 use crate::node::driver::HaltReason;
 use crate::raft::{Configuration, Epoch, NodeId};
+use crate::server::control::journal;
 use crate::server::control::tokens::{Token, Tokens};
 use crate::server::control::validate;
 use crate::server::host;
@@ -443,15 +444,18 @@ impl ProcessCluster {
             (None, Some(code)) => format!("its process exited with code {code}"),
             (None, None) => "its process exited".to_owned(),
         };
+        let dir = node_dir(&self.data_dir.path, node);
         let Some(process) = self.processes.get_mut(&node) else { return description };
         process.paused = false;
         process.exit_code = code;
         let halt_reason = if was_removed { Some(HaltReason::Removed) } else { code.and_then(halt_reason) };
         let is_intentional = process.is_halt_expected || was_removed;
+        // An injected disk fault has the exit code of a real one.
+        let cause = if process.is_halt_expected { journal::cause_of_halt(&dir).or(halt_reason) } else { halt_reason };
         process.ended = Some(match (process.killed_at_us, halt_reason) {
             (Some(at_us), _) => RunState::Crashed { at: RealTime::from_micros(at_us) },
-            (None, Some(_)) if !stderr.is_empty() => RunState::Halted { reason: stderr.into() },
-            (None, Some(_)) => RunState::Halted { reason: description.clone().into() },
+            (None, Some(_)) if !stderr.is_empty() => RunState::Halted { reason: stderr.into(), cause },
+            (None, Some(_)) => RunState::Halted { reason: description.as_str().into(), cause },
             (None, None) => RunState::Crashed { at: RealTime::from_micros(now_us) },
         });
         if process.killed_at_us.is_none() && !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
@@ -468,7 +472,7 @@ impl ProcessCluster {
 
     fn record_spawn_error(&mut self, node: NodeId, error: &ClusterError) {
         if let Some(process) = self.processes.get_mut(&node) {
-            process.ended = Some(RunState::Halted { reason: error.to_string().into() });
+            process.ended = Some(RunState::Halted { reason: error.message(), cause: None });
         }
     }
 

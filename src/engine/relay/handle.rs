@@ -94,7 +94,7 @@ impl NodeHandle for Relayed {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{Links, RefusalCode};
+    use crate::model::{InjectedKind, Links, RefusalCode};
     use crate::raft::{MessageKind, NodeId};
 
     #[tokio::test]
@@ -104,6 +104,7 @@ mod tests {
             let links = rules.iter().map(|rule| (Links::All, *rule)).collect();
             let text = String::from("fault");
             let fault = Fault {
+                kind: InjectedKind::Other,
                 number: 1,
                 text,
                 links,

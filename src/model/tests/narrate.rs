@@ -272,7 +272,10 @@ fn cluster_events_have_expected_text_and_severity() {
             "n2 crashed: any data not synced to disk is lost",
         ),
         (
-            ClusterEventKind::RunState { node: N2, run_state: RunState::Halted { reason: "no space left".into() } },
+            ClusterEventKind::RunState {
+                node: N2,
+                run_state: RunState::Halted { reason: "no space left".into(), cause: None },
+            },
             Error,
             "n2 halts: no space left",
         ),
@@ -288,7 +291,11 @@ fn cluster_events_have_expected_text_and_severity() {
             "n3 applies entry 17: SET a 1",
         ),
         (ClusterEventKind::Faults { message: "isolate n3".into() }, Notice, "by the operator: isolate n3"),
-        (ClusterEventKind::Clock { message: "the clock stands still".into() }, Notice, "the clock stands still"),
+        (
+            ClusterEventKind::Clock { message: "the clock stands still".into(), is_setting: false },
+            Notice,
+            "the clock stands still",
+        ),
         (
             ClusterEventKind::Outage(OutagePhases {
                 duration: ClusterDuration::from_millis(1_834),
@@ -326,8 +333,11 @@ fn event_messages_are_sanitized() {
         ClusterEventKind::Applied { node: N1, index: Index(1), previous_index: Index::ZERO, command: nasty.clone() },
         ClusterEventKind::Note { node: N1, note: nasty.clone() },
         ClusterEventKind::Faults { message: nasty.clone() },
-        ClusterEventKind::Clock { message: nasty.clone() },
-        ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { reason: nasty.clone().into() } },
+        ClusterEventKind::Clock { message: nasty.clone(), is_setting: false },
+        ClusterEventKind::RunState {
+            node: N1,
+            run_state: RunState::Halted { reason: nasty.clone().into(), cause: None },
+        },
         ClusterEventKind::Node {
             node: N1,
             event: Event { term: Term(1), cause: Cause::Tick, kind: EventKind::Violated { evidence: nasty.clone() } },

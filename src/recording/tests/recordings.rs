@@ -6,9 +6,13 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
+use crate::model::coverage::Coverage;
 use crate::model::grammar::Grammar;
+use crate::model::origin::Replacement;
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterView, ElectionRules, EntryContent, LogEntry, Pace, RunState,
+    ActiveFault, Advice, Alarm, AlarmKind, Bounds, ClusterEvent, ClusterEventKind, ClusterView, ConnectionInfo,
+    ElectionRules, EntryContent, HaltReason, InjectedKind, Limits, Lockout, LogEntry, Pace, PodTrouble, RefusalCode,
+    RunState, message,
 };
 use crate::raft::{LogPosition, NodeId};
 use crate::recording::file::{FORMAT, RecordingError};
@@ -101,11 +105,59 @@ fn invalid_file_and_newer_format_are_rejected() {
     assert!(why.contains(&format!("in format {}", FORMAT + 1)) && why.contains("open it with that release"), "{why}");
 }
 
+/// Sets the fields that a view's own encoding leaves out.
+fn with_facts(mut view: ClusterView) -> ClusterView {
+    let advice = message!["see ", Advice::Status];
+    let lag = Bounds { warning: Some(5), critical: None };
+    view.rules = Some(ElectionRules::Paper);
+    view.limits = Limits { members: Some(5), lag, ..Limits::default() };
+    view.doubts.insert(Some(NodeId(2)), view.now);
+    view.coverage = Some(Coverage { measured: vec!["disks".into()], ..Coverage::default() }.into());
+    view.replacement = Some(Replacement::Stores);
+    view.faults.push(ActiveFault {
+        text: "isolate n3".into(),
+        kind: InjectedKind::Isolation,
+        ..ActiveFault::default()
+    });
+    let halt = AlarmKind::Halted { reason: "no room".into(), cause: Some(HaltReason::NoSpace) };
+    view.alarms.push(Alarm::of_kind(NodeId(3), halt, "n2 halted".into()));
+    view.session.lockout =
+        Some(Lockout { code: RefusalCode::AccessDenied, message: advice.clone(), is_permanent: false });
+
+    let node = &mut view.nodes[1];
+    let pod = Some(PodTrouble { summary: "its pod is pending".into(), step: None });
+    node.run_state = RunState::Halted { reason: advice, cause: Some(HaltReason::InjectedNoSpace) };
+    node.connection = Some(ConnectionInfo { pod, is_waiting: true, ..ConnectionInfo::default() });
+    node.native.as_mut().unwrap().damage = Some("a snapshot".into());
+    node.is_unrecorded = true;
+    view
+}
+
+#[test]
+fn facts_of_a_view_round_trip() {
+    let record = Record::View(Box::new(with_facts(at(0))));
+    let mut recorder = SessionRecorder::new(1 << 20);
+    recorder.record(0, record.clone());
+    assert_eq!(records(&recorder.recording()), [TimedRecord { at_ms: 0, record }]);
+}
+
+#[test]
+fn recording_of_each_release_is_saved_in_the_current_format_with_the_same_records() {
+    for release in ["8ee281b", "ea9f5ac8", "89f5bcb1", "72dbb8d3", "7e6cfe02", "83a91678", "54f00ac6"] {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/{release}/recording.rtd"));
+        let opened = Recording::open(&path).unwrap().recording;
+        let saved = Recording::read(&path, &bytes(&opened)).unwrap().recording;
+        assert!(records(&opened).len() > 20 && records(&saved) == records(&opened), "{release}");
+    }
+}
+
 /// If this test fails, a recorded type has changed. Increase `FORMAT` and rerun with `BLESS=1`.
 #[test]
 fn golden_recording_is_readable() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/recording.rtd");
-    let recording = recorder(1 << 20, 60).recording();
+    let mut recorder = recorder(1 << 20, 60);
+    recorder.record(6_000, Record::View(Box::new(with_facts(at(60)))));
+    let recording = recorder.recording();
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(&path, bytes(&recording)).expect("the golden file should be writable");
     }
@@ -354,9 +406,11 @@ fn recorder_keeps_idle_views_just_before_and_after_an_event() {
 fn exported_script_keeps_clock_running_and_says_so() {
     let mut recorder = recorder(1 << 20, 2);
     for operation in ["stop", "crash n1", "resume", "heal"] {
-        let line = format!("$ {operation}: done");
-        recorder
-            .record(200, Record::Answer { at: ClusterTime::from_millis(200), line, is_ok: true, is_milestone: false });
+        let (command, result) = (operation.to_owned(), Some("done".to_owned()));
+        recorder.record(
+            200,
+            Record::Answer { at: ClusterTime::from_millis(200), command, result, is_ok: true, is_milestone: false },
+        );
     }
     let script = crate::cli::commands::export::script::script(&recorder.recording(), Grammar::default());
     let lines: Vec<_> = script.lines().filter(|line| !line.starts_with('#')).collect();

@@ -27,7 +27,7 @@ use super::protocol::{
 };
 use super::tokens::{Claim, Holder, Tokens, proof, random_bytes};
 use super::traffic::Traffic;
-use super::{state_parts, validate};
+use super::{state_parts, validate, version10};
 use crate::model::node_view::ConnectFailure;
 use crate::model::operation::Access;
 use crate::model::provenance::Provenance;
@@ -648,11 +648,13 @@ impl ConnectionTask {
                 self.publish(subscription)?;
             }
             FromNode::Event(mut event) => {
+                version10::read_event(&mut event);
                 validate::event(&mut event);
                 self.emit(NodeEvent::Event(event), 1);
             }
             FromNode::Missed { count } => self.emit(NodeEvent::Missed(count), count),
             FromNode::Reply { id, mut reply } => {
+                version10::read_reply(&mut reply);
                 validate::reply(&mut reply);
                 if let Some(pending) = self.pending.remove(&id) {
                     let _ = pending.outgoing.reply_tx.send(Ok(reply));
@@ -668,6 +670,7 @@ impl ConnectionTask {
     fn publish(&self, subscription: &Subscription) -> Result<(), ConnectError> {
         let Some((_, state)) = &subscription.last else { return Ok(()) };
         let mut state = state.clone();
+        version10::read_state(&mut state);
         validate::node_state(&mut state)?;
         self.snapshot.send_modify(|snapshot| snapshot.node_state = Some(Arc::from(state)));
         if self.is_client() {

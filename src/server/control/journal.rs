@@ -10,8 +10,8 @@
 //! dropped events. The files are not synced, so killing the node loses no written line, but a power
 //! failure may lose the last ones. A write failure affects only the journal.
 //!
-//! Each line has `check` (a checksum of the rest), `unix_us`, `text` (a readable message) and
-//! `event` (its internal form). Corrupt lines are skipped and counted.
+//! Each line has `check` (a checksum of the rest), `unix_us`, `text` (a readable message), and
+//! `event` and `facts` (its internal form). Corrupt lines are skipped and counted.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
@@ -29,10 +29,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::model::event::{ClusterEvent, ClusterEventKind};
 use crate::model::journal::{JournalEntry, JournalPart};
-use crate::model::narrate;
 use crate::model::native_report::RunState;
+use crate::model::{HaltReason, narrate, old_wording};
 use crate::raft::{Event, EventKind, NodeId};
 use crate::util::codec::{self, base64};
+use crate::util::facts::Facts;
 use crate::util::sync::lock;
 use crate::util::text::utc;
 use crate::util::time::ClusterTime;
@@ -55,8 +56,8 @@ const QUEUE_CAPACITY: usize = 1_024;
 /// After a write error, the journal skips all writes for this long.
 const ERROR_BACKOFF: Duration = Duration::from_secs(10);
 
-/// The format version of a journal line.
-const VERSION: u32 = 1;
+/// The format version of a journal line. Version 1 has no `facts`, but only sentences.
+const VERSION: u32 = 2;
 
 /// Each journal line starts with a checksum of the rest of the line. These two strings surround the
 /// checksum.
@@ -80,6 +81,9 @@ struct Line {
     text: String,
     /// The event in its control protocol encoding, as base64.
     event: String,
+    /// The facts of the event, encoded in the same way.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    facts: Option<String>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
@@ -212,13 +216,15 @@ impl Writer {
     }
 
     fn write(&mut self, at: SystemTime, at_us: u64, kind: ClusterEventKind, last: bool) {
-        let event = ClusterEvent { number: 0, at: ClusterTime::from_micros(at_us), kind };
+        let mut event = ClusterEvent { number: 0, at: ClusterTime::from_micros(at_us), kind };
         let text = narrate::describe_event(&event).unwrap_or_default();
         tracing::info!("{text}");
         let missing = self.missing.swap(0, Ordering::Relaxed);
         // Encoding only fails for oversized values, and events are small.
+        let facts = Facts::of(&mut event.kind);
+        let facts = if facts.is_empty() { None } else { Some(base64(&codec::encode(&facts).unwrap_or_default())) };
         let event = base64(&codec::encode(&event.kind).unwrap_or_default());
-        let line = Line { version: VERSION, unix_us: unix_us(at), at_us, missing, last, text, event };
+        let line = Line { version: VERSION, unix_us: unix_us(at), at_us, missing, last, text, event, facts };
         if self.retry_at.is_some_and(|until| Instant::now() < until) {
             self.missing.fetch_add(missing + 1, Ordering::Relaxed);
             return;
@@ -300,11 +306,18 @@ fn parse(line: &str) -> Option<(JournalEntry, u64)> {
         return None;
     }
     let line: Line = serde_json::from_str(&["{", rest].concat()).ok()?;
-    let Line { unix_us, at_us, missing, last, event, .. } = line;
-    if line.version > VERSION {
+    let Line { version, unix_us, at_us, missing, last, event, facts, .. } = line;
+    if version > VERSION {
         return None;
     }
-    let kind = codec::decode(&codec::from_base64(&event)?).ok()?;
+
+    let mut kind = codec::decode(&codec::from_base64(&event)?).ok()?;
+    if version == 1 {
+        old_wording::read_event(&mut kind);
+    }
+    if let Some(facts) = facts {
+        codec::decode::<Facts>(&codec::from_base64(&facts)?).ok()?.restore(&mut kind);
+    }
     Some((JournalEntry { unix_us, at_us, is_last: last, kind }, missing))
 }
 
@@ -360,4 +373,16 @@ fn read_newest(paths: &[PathBuf; 2], entries_max: usize, bytes_max: usize) -> Jo
 #[must_use]
 pub fn read_recent(dir: &Path) -> JournalPart {
     read(&FILES.map(|name| dir.join(name)))
+}
+
+/// Returns why the last run of the node in a data directory has halted, if its journal says so.
+pub(crate) fn cause_of_halt(dir: &Path) -> Option<HaltReason> {
+    for entry in read_recent(dir).entries.iter().rev() {
+        match &entry.kind {
+            ClusterEventKind::RunState { run_state, .. } => return run_state.halt_cause(),
+            ClusterEventKind::Node { event: Event { kind: EventKind::Started { .. }, .. }, .. } => return None,
+            _ => {}
+        }
+    }
+    None
 }

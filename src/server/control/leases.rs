@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::{Fault, FaultView};
+use crate::model::InjectedKind;
 use crate::model::operation::{ClockRate, LinkRule, Links, STALLED};
 pub use crate::model::policy::TTL_MS_MAX;
 use crate::model::refusal::RefusalCode;
@@ -54,6 +55,7 @@ pub struct Lease {
     pub owner: String,
     /// The fault in command syntax, sanitized for display.
     pub text: String,
+    kind: InjectedKind,
     /// This lease's position in creation order. If two leases conflict, the newer one wins.
     sequence: u64,
     /// The fault's effect on the network, as rules for individual directed links.
@@ -87,6 +89,8 @@ struct SavedLease {
     owner: String,
     /// The fault, with the time that was left of it.
     fault: Fault,
+    #[serde(default)]
+    kind: InjectedKind,
     holds_down: bool,
     /// How much longer its session could stay silent.
     silence_left_ms: u64,
@@ -184,12 +188,21 @@ impl Leases {
         (session, number): LeaseId,
         by: &str,
         text: &str,
+        kind: InjectedKind,
         ttl_ms: u64,
         now_ms: u64,
     ) -> Result<(), LeaseError> {
         let text = text.to_owned();
-        let fault =
-            Fault { number, text, links: Vec::new(), disk_delay_us: None, disk_full: false, clock_rate: None, ttl_ms };
+        let fault = Fault {
+            number,
+            text,
+            kind,
+            links: Vec::new(),
+            disk_delay_us: None,
+            disk_full: false,
+            clock_rate: None,
+            ttl_ms,
+        };
         self.insert(session, by, &fault, true, now_ms).map(drop)
     }
 
@@ -223,6 +236,7 @@ impl Leases {
             let fault = Fault {
                 number,
                 text: lease.text.clone(),
+                kind: lease.kind,
                 links: lease.rules.list().collect(),
                 disk_delay_us: lease.disk_delay_us,
                 disk_full: lease.disk_full,
@@ -231,7 +245,14 @@ impl Leases {
             };
             let silence_left_ms = self.silent_at_ms.get(&session).map_or(0, |at_ms| at_ms.saturating_sub(now_ms));
             let owner = lease.owner.clone();
-            leases.push(SavedLease { session, owner, fault, holds_down: lease.holds_down, silence_left_ms });
+            leases.push(SavedLease {
+                session,
+                owner,
+                fault,
+                kind: lease.kind,
+                holds_down: lease.holds_down,
+                silence_left_ms,
+            });
         }
         SavedLeases { machine_ms, leases }
     }
@@ -239,7 +260,8 @@ impl Leases {
     /// Continues saved leases, which end when they would have ended without the interruption.
     pub(crate) fn restore(&mut self, saved: SavedLeases, now_ms: u64, machine_ms: u64) {
         let passed_ms = machine_ms.saturating_sub(saved.machine_ms);
-        for SavedLease { session, owner, mut fault, holds_down, silence_left_ms } in saved.leases {
+        for SavedLease { session, owner, mut fault, kind, holds_down, silence_left_ms } in saved.leases {
+            fault.kind = kind;
             fault.ttl_ms = fault.ttl_ms.saturating_sub(passed_ms);
             // This fails if the fault has no time left.
             if self.insert(session, &owner, &fault, holds_down, now_ms).is_ok() {
@@ -256,7 +278,7 @@ impl Leases {
         holds_down: bool,
         now_ms: u64,
     ) -> Result<bool, LeaseError> {
-        let Fault { number, text, links, disk_delay_us, disk_full, clock_rate, ttl_ms } = fault;
+        let Fault { number, text, kind, links, disk_delay_us, disk_full, clock_rate, ttl_ms } = fault;
         if *ttl_ms == 0 || *ttl_ms > TTL_MS_MAX {
             return Err(LeaseError::InvalidTtl);
         }
@@ -295,6 +317,7 @@ impl Leases {
         let lease = Lease {
             owner: by.to_owned(),
             text: sanitize_str(text),
+            kind: *kind,
             // A renewed lease keeps its sequence number. A new number would give it priority over
             // faults that were injected after it.
             sequence: self.live.get(&(session, *number)).map_or(self.sequence, |lease| lease.sequence),
@@ -406,6 +429,7 @@ impl Leases {
             session: *session,
             number: *number,
             text: lease.text.clone(),
+            kind: lease.kind,
             disk_delay_us: lease.disk_delay_us,
             disk_full: lease.disk_full,
             remaining_ms: lease.until_ms.saturating_sub(now_ms),

@@ -87,3 +87,4 @@ pub mod state_parts;
 pub mod tokens;
 mod traffic;
 pub mod validate;
+mod version10;

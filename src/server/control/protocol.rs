@@ -43,6 +43,7 @@ use crate::model::{LogEntry, Message, Setting, message};
 use crate::raft::status::Status;
 use crate::raft::{Epoch, NodeId};
 use crate::transport::alarm::{AlarmKind, Problem};
+use crate::util::facts::Facts;
 
 /// The first bytes of a console's first frame.
 pub const MAGIC: [u8; 8] = *b"RAFTCTL1";
@@ -252,6 +253,9 @@ pub enum FromConsole {
 pub struct AlarmText {
     pub node: NodeId,
     pub text: String,
+    /// The facts of its kind.
+    #[serde(skip)]
+    pub facts: Facts,
 }
 
 /// The state of a node, as sent to consoles.
@@ -308,17 +312,21 @@ pub struct NodeState {
 }
 
 impl NodeState {
-    pub(crate) fn add_alarm(&mut self, Problem { kind, about, text }: Problem) {
+    pub(crate) fn add_alarm(&mut self, Problem { mut kind, about, text }: Problem) {
+        self.alarms.push(AlarmText { node: self.id, text: text.into(), facts: Facts::of(&mut kind) });
         let kind = Bytes::from(crate::util::codec::encode(&kind).unwrap_or_default());
-        self.alarms.push(AlarmText { node: self.id, text: text.into() });
         self.alarm_kinds.push((kind, about.unwrap_or(self.id)));
     }
 
     /// Returns the kind of the alarm at `index`, and the node that the alarm concerns. Kinds added
     /// by newer releases are decoded as `Other`.
     pub(crate) fn alarm_kind(&self, index: usize) -> (AlarmKind, NodeId) {
-        let decode = |(kind, about): &(Bytes, NodeId)| (crate::util::codec::decode(kind).unwrap_or_default(), *about);
-        self.alarm_kinds.get(index).map_or((AlarmKind::Other, self.id), decode)
+        let Some((kind, about)) = self.alarm_kinds.get(index) else { return (AlarmKind::Other, self.id) };
+        let mut kind = crate::util::codec::decode(kind).unwrap_or_default();
+        if let Some(alarm) = self.alarms.get(index) {
+            alarm.facts.restore(&mut kind);
+        }
+        (kind, *about)
     }
 
     /// Returns the status of the node's Raft core, once its store is open.

@@ -5,11 +5,11 @@
 
 use super::journal::ENTRIES_MAX;
 use super::protocol::{BackupPart, ControlReply, Member, NodeState, Welcome};
-use crate::model::LogEntry;
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::event::{ClusterEvent, ClusterEventKind};
 use crate::model::native_report::{NativeReport, RunState};
 use crate::model::provenance::Provenance;
+use crate::model::{LogEntry, PolledChange};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::EventKind;
 use crate::util::text::{Untrusted, is_safe};
@@ -110,13 +110,13 @@ fn own_report(own: &mut NativeReport) -> Result<(), ListTooLong> {
     at_most(&recent.refused, LIST_MAX, "votes")?;
     at_most(&recent.led, LIST_MAX, "terms")?;
     at_most(&recent.replaced, LIST_MAX, "entries")?;
-    own.notes.iter_mut().chain(&mut own.status.halted).for_each(sanitize_message);
+    own.notes.iter_mut().chain(&mut own.status.halted).chain(&mut own.damage).for_each(sanitize_message);
     Ok(())
 }
 
 fn run_state(state: &mut RunState) {
     match state {
-        RunState::Halted { reason } | RunState::Unreachable { reason, .. } => reason.clean_with(sanitize_message),
+        RunState::Halted { reason, .. } | RunState::Unreachable { reason, .. } => reason.clean_with(sanitize_message),
         RunState::Connecting
         | RunState::Starting
         | RunState::Running
@@ -144,14 +144,18 @@ fn event_kind(what: &mut ClusterEventKind) {
         | ClusterEventKind::LeaderGone { cause: text, .. }
         | ClusterEventKind::Faults { message: text }
         | ClusterEventKind::Forecast { message: text, .. }
-        | ClusterEventKind::Clock { message: text } => sanitize_message(text),
+        | ClusterEventKind::Clock { message: text, .. } => sanitize_message(text),
         ClusterEventKind::Applied { command, .. } => sanitize_message(command),
-        ClusterEventKind::Polled { change, .. } => sanitize_message(change),
+        ClusterEventKind::Polled { change: PolledChange::Other(change), .. } => sanitize_message(change),
         ClusterEventKind::Finding { kind, text, .. } => {
             sanitize_message(kind);
             sanitize_message(text);
         }
-        ClusterEventKind::Dropped { .. } | ClusterEventKind::Outage(_) | ClusterEventKind::LostElection { .. } => {}
+        ClusterEventKind::Polled { change: PolledChange::Elected { .. }, .. }
+        | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::Dropped { .. }
+        | ClusterEventKind::Outage(_)
+        | ClusterEventKind::LostElection { .. } => {}
     }
 }
 

@@ -25,6 +25,7 @@ use crate::server::control::protocol::Member;
 use crate::storage::peer_stores::PeerStores;
 use crate::storage::{DirectoryLock, lock_directory};
 use crate::transport::net::Tcp;
+use crate::util::facts::Facts;
 use crate::util::time::RealTime;
 
 /// The time that a reply and a new run state get to reach the consoles, before their connections close.
@@ -46,6 +47,9 @@ pub(crate) trait NodeProcess: Send + Sync {
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Handover {
     run_state: RunState,
+    /// The facts of `run_state`.
+    #[serde(default)]
+    facts: Facts,
     members: Vec<Member>,
     pub(crate) leases: SavedLeases,
 }
@@ -83,7 +87,7 @@ pub(super) async fn crash(node: &HostedNode, server: &ControlServer) {
 }
 
 /// Keeps a node down that an injected disk fault has halted. Returns only if the node has to exit instead.
-pub(super) async fn wait_after_halt(node: &HostedNode, server: &ControlServer, reason: &Message) {
+pub(super) async fn wait_after_halt(node: &HostedNode, server: &ControlServer, reason: &Message, cause: HaltReason) {
     if node.process().is_none_or(|process| process.belongs_to_console()) {
         return;
     }
@@ -91,17 +95,18 @@ pub(super) async fn wait_after_halt(node: &HostedNode, server: &ControlServer, r
         return tracing::warn!("the node exits after an injected fault: {refused}");
     }
     tracing::error!(node = %node.spec.id, why = %reason, "the node halted");
-    let run_state = RunState::Halted { reason: reason.clone() };
+    let run_state = RunState::Halted { reason: reason.clone(), cause: Some(cause) };
     node.journal_run_state(run_state.clone());
     server.state().hold_after_halt();
     let error = replace_process(node, server, run_state).await;
     tracing::warn!(%error, "the node exits after an injected fault");
 }
 
-async fn replace_process(node: &HostedNode, server: &ControlServer, run_state: RunState) -> io::Error {
+async fn replace_process(node: &HostedNode, server: &ControlServer, mut run_state: RunState) -> io::Error {
     let Some(process) = node.process() else { return io::ErrorKind::Unsupported.into() };
     announce(node, server, run_state.clone()).await;
-    process.replace(Handover { run_state, members: node.members(), leases: server.state().save_leases() })
+    let facts = Facts::of(&mut run_state);
+    process.replace(Handover { run_state, facts, members: node.members(), leases: server.state().save_leases() })
 }
 
 async fn announce(node: &HostedNode, server: &ControlServer, run_state: RunState) {
@@ -135,7 +140,9 @@ impl CrashedHost {
             ControlPort::open(Arc::new(Tcp), config, identity.cluster, &options, Credentials::load(config)?).await?;
         let audit_writer = audit_queue.open(path).map_err(|source| HostError::Audit { path: path.clone(), source })?;
         server.state().restore_leases(handover.leases);
-        node.set_run_state(handover.run_state);
+        let mut run_state = handover.run_state;
+        handover.facts.restore(&mut run_state);
+        node.set_run_state(run_state);
         node.mark_waiting(handover.members);
         Ok(Self { node, monitoring, server, audit_writer, token_file, _lock: lock })
     }

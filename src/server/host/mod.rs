@@ -50,6 +50,7 @@ use crate::storage::preloaded::Preloaded;
 use crate::storage::{Identity, Storage, holds_a_store};
 use crate::transport::clock::IDLE_SECOND_TIMEOUT_US;
 use crate::transport::net::{Net, Tcp};
+use crate::transport::tcp::Halt;
 use crate::transport::tcp::standing::MEETING_FILE;
 use crate::transport::tcp::{self, Peers, TcpSpec};
 use crate::transport::timer::Timer;
@@ -384,8 +385,10 @@ impl Host {
             node.forward_event(observation);
         }
         let ended = if let Some(ended) = halted {
-            if let Ended::Halted { message, reason: HaltReason::Injected } = &ended {
-                crashed::wait_after_halt(&node, &server, message).await;
+            if let Ended::Halted { message, reason } = &ended
+                && reason.is_injected()
+            {
+                crashed::wait_after_halt(&node, &server, message, *reason).await;
             }
             report_halt(&node, &peers, &data_dir, &ended).await;
             ended
@@ -454,16 +457,16 @@ async fn close_services(server: ControlServer, audit_writer: AuditWriter, events
 async fn report_halt(node: &HostedNode, peers: &Peers, data_dir: &Path, ended: &Ended) {
     let Ended::Halted { message: why, reason } = ended else { return peers.detach() };
     let id = node.spec.id;
-    let is_violation = node.violation().is_some_and(|evidence| *evidence == **why);
+    let is_violation = *reason == HaltReason::Violation && node.violation().is_some();
     if is_violation {
         preflight::record_violation(data_dir, why);
     }
     tracing::error!(node = %id, %why, "the node halted");
-    let run_state = RunState::Halted { reason: why.clone() };
+    let run_state = RunState::Halted { reason: why.clone(), cause: Some(*reason) };
     node.set_run_state(run_state.clone());
     node.emit(ClusterEventKind::RunState { node: id, run_state });
     if *reason != HaltReason::Removed {
-        peers.announce_halt(why, is_violation).await;
+        peers.announce_halt(Halt { message: why.to_string(), cause: *reason, is_violation }).await;
     }
     if *reason == HaltReason::Removed {
         preflight::record_removal(data_dir, why);

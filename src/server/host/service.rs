@@ -28,9 +28,7 @@ use crate::model::{
     ClockRate, ClusterEventKind, LinkMeasurements, LinkState, LogEntry, NativeReport, NodeEnvironment, PeerTraffic,
     RefusalCode, Refused, RunState, STALLED, SentMessage, Traffic, journal, narrate,
 };
-use crate::node::driver::{
-    ClientRequest, FAILED_ASSERTION, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder,
-};
+use crate::node::driver::{ClientRequest, Handle, Observed, PendingRequest, PendingTransfer, Report, Responder};
 use crate::node::{ClientOutcome, FailureReason, FrozenState};
 use crate::raft::{Entry, Index, MemberChange, NodeId, Role, Term};
 use crate::server::Timing;
@@ -348,7 +346,7 @@ impl HostedNode {
 
     /// Returns the safety violation that halted the node, if any. A panic does not count as one.
     pub(crate) fn violation(&self) -> Option<String> {
-        self.report()?.status.halted.clone().filter(|why| !why.starts_with(FAILED_ASSERTION))
+        self.report()?.violation.clone()
     }
 
     /// Updates the transport's peers to match the node's latest configuration.
@@ -406,7 +404,7 @@ impl HostedNode {
 
     /// Records in the journal that the node is shutting down on request.
     pub(crate) fn journal_shutdown(&self) {
-        let what = ClusterEventKind::Note { node: self.spec.id, note: journal::SHUTDOWN_NOTE.into() };
+        let what = ClusterEventKind::ShuttingDown { node: self.spec.id };
         self.events.write_journal(self.spec.clock.now(), what, true);
     }
 
@@ -598,6 +596,7 @@ impl NodeService for HostedNode {
                 election_timeout_ticks: self.spec.timing.election_timeout_ticks,
                 metrics,
                 notes: report.notes.to_vec(),
+                damage: report.damage.clone(),
                 traffic: network.map(|network| network.traffic()),
                 facts: report.facts.clone(),
             }

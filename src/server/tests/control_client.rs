@@ -4,12 +4,13 @@
 use crate::server::control::protocol::{
     Challenge, ControlReply, ControlRequest, FaultView, FromConsole, FromNode, Member, NodeState, Rejection, VERSIONS,
 };
+use crate::util::facts::Facts;
 use crate::util::time::ClusterTime;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::model::{Access, ClusterEvent, ClusterEventKind, RefusalCode, RunState};
+use crate::model::{Access, ClusterEvent, ClusterEventKind, InjectedKind, RefusalCode, RunState};
 use crate::raft::{Cause, Epoch, Event, EventKind, NodeId, Term};
 use crate::server::control::client::{Connection, ConnectionSpec, ConnectionState, NodeEvent, NodeSnapshot};
 use crate::server::control::state_parts;
@@ -229,9 +230,11 @@ async fn client_escapes_control_characters_in_strings_from_a_node() {
     let mut console = node.accept(&welcome).await;
     let mut picture = sample_state(1, 1);
     picture.own.as_mut().unwrap().notes = vec![evil()];
-    picture.run_state = RunState::Halted { reason: evil().into() };
-    picture.alarms = vec![crate::server::control::protocol::AlarmText { node: NodeId(1), text: evil() }];
+    picture.run_state = RunState::Halted { reason: evil().into(), cause: None };
+    picture.alarms =
+        vec![crate::server::control::protocol::AlarmText { node: NodeId(1), text: evil(), facts: Facts::default() }];
     picture.faults = vec![FaultView {
+        kind: InjectedKind::Other,
         injected_by: evil(),
         session: 1,
         number: 1,

@@ -32,7 +32,7 @@ fn started(epoch: u64) -> ClusterEventKind {
 }
 
 fn ended() -> ClusterEventKind {
-    ClusterEventKind::Note { node: N1, note: "it is shutting down on request".into() }
+    ClusterEventKind::ShuttingDown { node: N1 }
 }
 
 /// Writes the journal of one node incarnation, optionally ending with a clean shutdown.
@@ -169,7 +169,10 @@ fn journal_omits_client_commands() {
     events.emit(ClusterTime::from_micros(2), node_event(4, EventKind::Committed { index: Index(8) }));
     events.emit(
         ClusterTime::from_micros(3),
-        ClusterEventKind::RunState { node: N1, run_state: RunState::Halted { reason: "its disk failed".into() } },
+        ClusterEventKind::RunState {
+            node: N1,
+            run_state: RunState::Halted { reason: "its disk failed".into(), cause: None },
+        },
     );
     events.close_journal();
     let text = fs::read_to_string(dir.path().join(FILES[0])).expect("the journal should be accessible");

@@ -1,6 +1,6 @@
 //! Tests of fault leases.
 
-use crate::model::{ClockRate, LinkRule, Links, STALLED};
+use crate::model::{ClockRate, InjectedKind, LinkRule, Links, STALLED};
 use crate::raft::NodeId;
 use crate::server::control::leases::{
     ALL_FAULTS_MAX, FAULTS_MAX, LeaseEnd, LeaseError, Leases, SILENCE_MS_MAX, TTL_MS_MAX,
@@ -24,6 +24,7 @@ fn clean() -> Rules {
 
 fn fault(number: u64, links: Links, rule: LinkRule, ttl_ms: u64) -> Fault {
     Fault {
+        kind: InjectedKind::Other,
         number,
         text: "a fault".into(),
         links: vec![(links, rule)],
@@ -44,6 +45,7 @@ fn loss(number: u64, per_million: u32) -> Fault {
 
 fn disk(number: u64, us: u64, ttl_ms: u64) -> Fault {
     Fault {
+        kind: InjectedKind::Other,
         number,
         text: "slow".into(),
         links: Vec::new(),
@@ -214,7 +216,7 @@ fn leases_keep_their_deadlines_through_a_crash() {
     let mut before = leases();
     before.activate(1, "a", &cut(1, 5_000), 0).unwrap();
     before.activate(1, "a", &disk(2, 10, 2_100), 0).unwrap();
-    before.hold_down((2, 1), "b", "crash n1 for 1m", 60_000, 1_000).unwrap();
+    before.hold_down((2, 1), "b", "crash n1 for 1m", InjectedKind::TimedCrash, 60_000, 1_000).unwrap();
 
     // The new run begins 2.5 s after the old one, and counts its own time from zero.
     let mut after = leases();

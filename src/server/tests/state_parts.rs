@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::model::{
-    Dropped, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, NativeReport, NodeEnvironment, PeerTraffic,
-    RecentActivity, RunState, Traffic,
+    Dropped, InjectedKind, Latency, LinkRule, LinkState, Links, LogFacts, Metrics, NativeReport, NodeEnvironment,
+    PeerTraffic, RecentActivity, RunState, Traffic,
 };
 use crate::raft::rng::Rng;
 use crate::raft::status::Status;
@@ -13,6 +13,7 @@ use crate::raft::{
 };
 use crate::server::control::protocol::{AlarmText, FaultView, Member, NodeState};
 use crate::server::control::state_parts::{PARTS, StatePartError, apply, changes};
+use crate::util::facts::Facts;
 use crate::util::time::ClusterDuration;
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -91,6 +92,7 @@ fn report(few: &mut impl FnMut() -> u64) -> NativeReport {
     };
     let notes = (0..few()).map(text).collect();
     NativeReport {
+        damage: None,
         status,
         heartbeat_ticks: few(),
         election_timeout_ticks: few(),
@@ -115,13 +117,18 @@ fn random_state(seed: u64) -> NodeState {
         delays: None,
         alarm_kinds: (0..few()).map(|_| (text(few()).into(), NodeId(2))).collect(),
         id: NodeId(1 + few()),
-        run_state: if few() == 0 { RunState::Running } else { RunState::Halted { reason: text(few()).into() } },
+        run_state: if few() == 0 {
+            RunState::Running
+        } else {
+            RunState::Halted { reason: text(few()).into(), cause: None }
+        },
         own: Some(own),
         now_us: few(),
         up_us: few(),
         links: vec![LinkState { links, rule: LinkRule::Cut { kind: None } }; few() as usize],
         faults: (0..few())
             .map(|number| FaultView {
+                kind: InjectedKind::Other,
                 injected_by: text(few()),
                 session: 1,
                 number,
@@ -131,7 +138,7 @@ fn random_state(seed: u64) -> NodeState {
                 remaining_ms: few(),
             })
             .collect(),
-        alarms: (0..few()).map(|_| AlarmText { node: NodeId(1), text: text(few()) }).collect(),
+        alarms: (0..few()).map(|_| AlarmText { node: NodeId(1), text: text(few()), facts: Facts::default() }).collect(),
         members: (0..few())
             .map(|id| Member { id: NodeId(id), peer_address: text(few()), control_address: Some(text(few())) })
             .collect(),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Hub;
-use crate::model::{Alarm, AlarmKind, NodeView, RunState};
+use crate::model::{Alarm, AlarmKind, HaltReason, NodeView, RunState};
 use crate::raft::NodeId;
 use crate::session::member::MemberState;
 use crate::util::time::{ClusterTime, RealTime};
@@ -34,13 +34,15 @@ fn is_same_kind(one: &Alarm, other: &Alarm) -> bool {
 /// reason to its peers.
 pub(super) fn mark_halted(nodes: &mut [NodeView], alarms: &[Alarm]) {
     for alarm in alarms {
-        let (AlarmKind::Halted { reason } | AlarmKind::Violation { evidence: reason }) = &alarm.kind else {
-            continue;
+        let (reason, cause) = match &alarm.kind {
+            AlarmKind::Halted { reason, cause } => (reason, *cause),
+            AlarmKind::Violation { evidence } => (evidence, Some(HaltReason::Violation)),
+            _ => continue,
         };
         let is_gone =
             |node: &&mut NodeView| node.id == alarm.about && matches!(node.run_state, RunState::Unreachable { .. });
         if let Some(node) = nodes.iter_mut().find(is_gone) {
-            node.run_state = RunState::Halted { reason: reason.clone().into() };
+            node.run_state = RunState::Halted { reason: reason.as_str().into(), cause };
         }
     }
 }

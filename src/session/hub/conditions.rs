@@ -159,7 +159,7 @@ fn evaluate(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) ->
         }
         Condition::Down(node) => match view.node(node).map(|node| &node.run_state) {
             Some(RunState::Crashed { .. } | RunState::Stopped) => Ok(format!("{node} is down")),
-            Some(RunState::Halted { reason }) => Ok(format!("{node} halted: {reason}")),
+            Some(RunState::Halted { reason, .. }) => Ok(format!("{node} halted: {reason}")),
             Some(
                 RunState::Running | RunState::Starting | RunState::Connecting | RunState::Paused | RunState::Sealed,
             ) => Err(format!("{node} is running")),

@@ -14,7 +14,7 @@ use super::targets::{not_running, restartable};
 use super::{Hub, REQUEST_TIMEOUT, availability};
 use crate::model::exchange::{ControlReply, Precondition};
 use crate::model::request::ControlRequest;
-use crate::model::{Answer, NodeView, OperationId, Refused, Target};
+use crate::model::{Answer, InjectedKind, NodeView, OperationId, Refused, Target};
 use crate::raft::{NodeId, format_node_ids};
 use crate::session::member::ReplyResult;
 
@@ -118,7 +118,7 @@ impl Hub {
         let duration = crash.duration;
         let mut requests = Vec::new();
         for node in &nodes {
-            let spec = FaultSpec { is_crash: true, nodes: [*node].into(), ..FaultSpec::default() };
+            let spec = FaultSpec { kind: InjectedKind::TimedCrash, nodes: [*node].into(), ..FaultSpec::default() };
             let fault = self.faults.add(spec, Some(duration), self.clock.now());
             let request = ControlRequest::CrashFor { fault, ttl_ms: duration.as_millis() as u64 };
             requests.push((*node, request, preconditions.get(node).copied()));

@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::requests::AddressedRequest;
 use crate::model::exchange::Fault;
 use crate::model::request::ControlRequest;
-use crate::model::{ActiveFault, ClockRate, LinkRule, LinkState, Links, Operation, Target, grammar};
+use crate::model::{ActiveFault, ClockRate, InjectedKind, LinkRule, LinkState, Links, Operation, Target, grammar};
 use crate::raft::{Epoch, NodeId};
 use crate::session::member::MemberState;
 use crate::transport::faults::Rules;
@@ -54,8 +54,9 @@ pub(super) struct InjectedFault {
     disk_delay: Option<ClusterDuration>,
     disk_full: bool,
     clock_rate: Option<ClockRate>,
+    kind: InjectedKind,
+    /// Whether the fault divides the cluster, so that a new member has to be on one side.
     is_split: bool,
-    is_crash: bool,
     /// The nodes that the fault affects.
     pub(super) nodes: BTreeSet<NodeId>,
     /// The time at which the fault expires, or `None` if it lasts until healed.
@@ -74,10 +75,8 @@ pub(super) struct FaultSpec {
     pub(super) disk_delay: Option<ClusterDuration>,
     pub(super) disk_full: bool,
     pub(super) clock_rate: Option<ClockRate>,
-    /// Whether the fault divides the cluster, so that a new member has to be on one side.
-    pub(super) is_split: bool,
-    /// Whether this is a timed crash, which is healed like any fault, but never sent again.
-    pub(super) is_crash: bool,
+    /// A timed crash is healed like any fault, but never sent again.
+    pub(super) kind: InjectedKind,
     /// The nodes that the fault affects.
     pub(super) nodes: BTreeSet<NodeId>,
 }
@@ -101,6 +100,7 @@ impl InjectedFault {
         Fault {
             number: self.number,
             text: self.text.clone(),
+            kind: self.kind,
             links: self.links.clone(),
             disk_delay_us: self.disk_delay.map(ClusterDuration::as_micros),
             disk_full: self.disk_full,
@@ -124,8 +124,12 @@ impl InjectedFault {
         self.until.is_none() && placed.until.saturating_duration_since(now) < RENEWED_LEASE / 2
     }
 
+    fn is_crash(&self) -> bool {
+        self.kind == InjectedKind::TimedCrash
+    }
+
     fn is_noop(&self) -> bool {
-        let affects_node = self.is_crash || self.disk_delay.is_some() || self.disk_full || self.clock_rate.is_some();
+        let affects_node = self.is_crash() || self.disk_delay.is_some() || self.disk_full || self.clock_rate.is_some();
         (self.links.is_empty() && !affects_node) || self.nodes.is_empty()
     }
 }
@@ -172,7 +176,7 @@ impl InjectedFaults {
     /// Registers a fault that is about to be installed, and returns its number.
     pub(super) fn add(&mut self, spec: FaultSpec, ttl: Option<Duration>, now: Instant) -> u64 {
         self.last_number += 1;
-        let FaultSpec { text, links, disk_delay, disk_full, clock_rate, is_split, is_crash, nodes } = spec;
+        let FaultSpec { text, links, disk_delay, disk_full, clock_rate, kind, nodes } = spec;
         self.all.push(InjectedFault {
             number: self.last_number,
             text,
@@ -180,8 +184,8 @@ impl InjectedFaults {
             disk_delay,
             disk_full,
             clock_rate,
-            is_split,
-            is_crash,
+            kind,
+            is_split: matches!(kind, InjectedKind::Partition | InjectedKind::Isolation),
             nodes,
             until: ttl.map(|ttl| now + ttl),
             placed: BTreeMap::new(),
@@ -219,7 +223,7 @@ impl InjectedFaults {
     /// Returns the faults that must now be installed or renewed on the connected nodes.
     pub(super) fn take_due(&mut self, live: &BTreeMap<NodeId, Epoch>, now: Instant) -> Vec<(NodeId, Fault)> {
         let mut due = Vec::new();
-        for fault in self.all.iter_mut().filter(|fault| !fault.is_installing && !fault.is_crash) {
+        for fault in self.all.iter_mut().filter(|fault| !fault.is_installing && !fault.is_crash()) {
             let nodes: Vec<_> = live.iter().filter(|(node, _)| fault.nodes.contains(node)).collect();
             for (node, epoch) in nodes {
                 if fault.is_due(*node, *epoch, now) {
@@ -275,6 +279,7 @@ impl InjectedFaults {
             });
             if fault.links.len() < before {
                 fault.text = describe_links(&fault.links);
+                fault.kind = InjectedKind::Other;
                 fault.nodes = affected_nodes(&fault.links);
             }
         })
@@ -428,6 +433,7 @@ impl ReportedFaults {
             let active = merged.entry(key).or_insert_with(|| ActiveFault {
                 number,
                 text: fault.text.clone(),
+                kind: fault.kind,
                 nodes: Vec::new(),
                 disk_delay: fault.disk_delay_us.map(ClusterDuration::from_micros),
                 disk_full: fault.disk_full,

@@ -15,8 +15,8 @@ use super::{FaultDuration, Hub, REQUEST_TIMEOUT};
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
-    ActiveFault, Answer, ClockRate, LinkRule, LinkState, Links, Operation, OperationId, RefusalCode, Refused, STALLED,
-    StoredFile, Target, grammar, impact, message,
+    ActiveFault, Answer, ClockRate, InjectedKind, LinkRule, LinkState, Links, Operation, OperationId, RefusalCode,
+    Refused, STALLED, StoredFile, Target, grammar, impact, message,
 };
 use crate::raft::{NodeId, format_node_ids};
 use crate::session::member::{MemberState, ReplyResult};
@@ -27,14 +27,6 @@ use crate::util::units::exact_duration;
 
 /// The link rule that drops all messages.
 const CUT: LinkRule = LinkRule::Cut { kind: None };
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum LinkFaultKind {
-    Isolation,
-    Partition,
-    /// A rule for the links that the user named.
-    Rule,
-}
 
 /// A fault that is about to be injected.
 struct NewFault {
@@ -113,7 +105,7 @@ impl Hub {
         let links: Vec<_> = nodes.iter().map(|node| (Links::Of(*node), CUT)).collect();
         let text = format_per_node(&nodes, Operation::Isolate);
         let done = format!("{} is cut off from all other nodes", format_node_ids(&nodes));
-        self.inject_link_rules(id, &links, text, target, LinkFaultKind::Isolation, done)
+        self.inject_link_rules(id, &links, text, target, InjectedKind::Isolation, done)
     }
 
     pub(super) fn partition(&mut self, id: OperationId, groups: &[Vec<NodeId>]) -> StartResult {
@@ -127,7 +119,7 @@ impl Hub {
             &rules.list().collect::<Vec<_>>(),
             text,
             Target::All,
-            LinkFaultKind::Partition,
+            InjectedKind::Partition,
             summary,
         )
     }
@@ -150,7 +142,7 @@ impl Hub {
         }
         let text = grammar::print(&Operation::Link { links, rule });
         let done = format!("{text} is active");
-        self.inject_link_rules(id, &[(links, rule)], text, Target::All, LinkFaultKind::Rule, done)
+        self.inject_link_rules(id, &[(links, rule)], text, Target::All, InjectedKind::Other, done)
     }
 
     fn inject_link_rules(
@@ -159,13 +151,13 @@ impl Hub {
         links: &[(Links, LinkRule)],
         text: String,
         target: Target,
-        kind: LinkFaultKind,
+        kind: InjectedKind,
         done: String,
     ) -> StartResult {
         let links = directed_links(self.members().ids(), links);
         let nodes = affected_nodes(&links);
-        let spec = FaultSpec { text, links, nodes, is_split: kind != LinkFaultKind::Rule, ..FaultSpec::default() };
-        self.inject(id, NewFault { spec, target, replaces_cuts: kind == LinkFaultKind::Partition, done })
+        let spec = FaultSpec { text, links, nodes, kind, ..FaultSpec::default() };
+        self.inject(id, NewFault { spec, target, replaces_cuts: kind == InjectedKind::Partition, done })
     }
 
     pub(super) fn slow_disk(&mut self, id: OperationId, target: Target, delay: ClusterDuration) -> StartResult {

@@ -15,10 +15,10 @@ use super::other_clusters::{self, Cluster, Witnesses};
 use crate::model::exchange::{ConnectionState, Member, NodeEvent, Precondition, SubscriptionLevel, WAITING_EPOCH};
 use crate::model::signal::Reading;
 use crate::model::{
-    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, FaultKind, Lockout, MemberLabel,
+    Alarm, AlarmKind, ClusterEvent, ClusterEventKind, ConnectionInfo, EngineInfo, InjectedKind, Lockout, MemberLabel,
     NodeView, RunState, cluster_view,
 };
-use crate::model::{HaltCause, Setting, message};
+use crate::model::{Setting, message};
 use crate::node::meters::Rate;
 use crate::raft::{Configuration, Epoch, NodeId, Role};
 use crate::session::launcher::Pods;
@@ -62,7 +62,7 @@ impl Node {
     pub(super) fn has_just_halted(&self, now: Instant) -> bool {
         let since = if let ConnectionState::Lost { since, .. } = self.snapshot.connection { since } else { now };
         let run_state = self.snapshot.state.as_ref().map(|state| &state.run_state);
-        now < since + RECONNECT_GRACE && run_state.is_some_and(|state| state.has_halted_for(HaltCause::InjectedFault))
+        now < since + RECONNECT_GRACE && run_state.is_some_and(RunState::is_halted_by_fault)
     }
 
     /// Returns the state of a node that is entering a timed crash, is in one, or is leaving it.
@@ -70,7 +70,7 @@ impl Node {
         let state = self.snapshot.state.as_deref().filter(|state| self.snapshot.is_remote && state.polled.is_none())?;
         let epoch = self.snapshot.identity.as_ref()?.epoch;
         let is_entering = matches!(state.run_state, RunState::Crashed { .. })
-            && state.faults.iter().any(|fault| FaultKind::of_command(&fault.text) == FaultKind::TimedCrash)
+            && state.faults.iter().any(|fault| fault.kind == InjectedKind::TimedCrash)
             && state.report.as_ref().is_some_and(|report| report.epoch == epoch);
         let is_current = match &self.snapshot.connection {
             ConnectionState::Lost { failure: Some(_), since, .. } => now < *since + RECONNECT_GRACE,

@@ -308,7 +308,7 @@ impl Hub {
                         }
                     });
                     let failed = failed.filter_map(|(node, state)| match state {
-                        Some(RunState::Halted { reason }) => Some((node, reason.clone())),
+                        Some(RunState::Halted { reason, .. }) => Some((node, reason.clone())),
                         Some(RunState::Crashed { .. }) => Some((node, "its process exited immediately".into())),
                         _ => None,
                     });

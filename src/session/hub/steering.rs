@@ -9,7 +9,6 @@ use super::pending::{Goal, Snapshots};
 use super::requests::{Replies, combine_errors, refusals};
 use super::targets::not_running;
 use super::{Hub, REQUEST_TIMEOUT};
-use crate::model::narrate::{CLOCK_PACE, CLOCK_RUNS, CLOCK_STOPPED};
 use crate::model::request::{ControlRequest, Nudge};
 use crate::model::{
     ClusterEventKind, ClusterView, ElectionRules, NodeView, OperationId, Pace, RefusalCode, Refused, RunState, Target,
@@ -25,8 +24,8 @@ pub(super) type NodeClocks = BTreeMap<NodeId, (Epoch, Option<bool>)>;
 impl Hub {
     pub(super) fn set_stopped(&mut self, stopped: bool) -> Progress {
         self.stop_clock(stopped);
-        let text = if stopped { CLOCK_STOPPED } else { CLOCK_RUNS };
-        self.emit(ClusterEventKind::Clock { message: text.into() });
+        let text = if stopped { "the cluster's clock is stopped" } else { "the cluster's clock runs" };
+        self.emit(ClusterEventKind::Clock { message: text.into(), is_setting: true });
         Progress::Done(text.into())
     }
 
@@ -71,8 +70,8 @@ impl Hub {
         if let Some(clock) = self.launcher.clock_control() {
             clock.set_pace(pace).map_err(|reason| Refused::new(RefusalCode::OutOfBounds, reason))?;
         }
-        let text = format!("{CLOCK_PACE} {pace}");
-        self.emit(ClusterEventKind::Clock { message: text.clone() });
+        let text = format!("cluster time runs at {pace}");
+        self.emit(ClusterEventKind::Clock { message: text.clone(), is_setting: true });
         Ok(Progress::Done(text))
     }
 

@@ -39,6 +39,7 @@ impl Host {
             Ok(mut storage) => {
                 let loaded = storage.load().map_err(|error| to_violation(&error))?;
                 self.notes = loaded.notes.into();
+                self.damage = storage.damage().or_else(|| loaded.recovered.quarantine.clone());
                 Ok(Some((storage, loaded.recovered)))
             }
             Err(StorageError::Amnesia { .. }) => {

@@ -63,6 +63,7 @@ pub(crate) struct DrivenReport {
     pub sizes: crate::node::resources::Sizes,
     /// Diagnostic messages from opening the store when the node started.
     pub notes: Arc<[String]>,
+    pub damage: Option<String>,
     /// The reason why the node cannot continue, if it has stopped itself.
     pub ended: Option<(String, HaltReason)>,
 }
@@ -192,6 +193,7 @@ pub(super) struct Host {
     is_checked: bool,
     /// Diagnostic messages from the last time that the store was opened.
     notes: Arc<[String]>,
+    damage: Option<String>,
 }
 
 impl Host {
@@ -223,6 +225,7 @@ impl Host {
             is_replaced: false,
             is_checked: true,
             notes: Arc::default(),
+            damage: None,
         }
     }
 
@@ -401,6 +404,7 @@ impl Host {
             histograms: node.meters().histograms(),
             sizes: node.sizes(),
             notes: Arc::clone(&self.notes),
+            damage: self.damage.clone(),
             ended: node.halt_reason(),
             status,
         })

@@ -20,6 +20,7 @@ impl Session {
         for (id, node) in (1..).map(NodeId).zip(&cluster.nodes) {
             if let (ProcessStatus::Up, Some((status, metrics))) = (node.running, &node.report) {
                 let report = NativeReport {
+                    damage: None,
                     status: status.clone(),
                     metrics: metrics.clone(),
                     heartbeat_ticks: node.heartbeat_ticks,
@@ -34,7 +35,7 @@ impl Session {
                 ProcessStatus::Up => RunState::Running,
                 ProcessStatus::Paused => RunState::Paused,
                 ProcessStatus::Down => RunState::Crashed { at: RealTime::ZERO },
-                ProcessStatus::Lost => RunState::Halted { reason: "it has lost its vote".into() },
+                ProcessStatus::Lost => RunState::Halted { reason: "it has lost its vote".into(), cause: None },
             };
             nodes.push(NodeView::new(id, run_state, self.last_reports.get(&id).cloned()));
         }

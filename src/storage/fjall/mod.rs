@@ -112,6 +112,7 @@ pub struct FjallStorage {
     /// Whether the disk is simulated, in which case I/O must happen in a deterministic order.
     is_simulated: bool,
     loaded: Option<Loaded>,
+    damage: Option<String>,
     failure: Option<String>,
     _lock: Lock,
 }
@@ -343,6 +344,10 @@ impl Storage for FjallStorage {
 
     fn committed(&self) -> Option<Base> {
         Some(self.commit_bound.get())
+    }
+
+    fn damage(&self) -> Option<String> {
+        self.damage.clone()
     }
 
     fn end_quarantine(&mut self) -> Result<(), StorageError> {

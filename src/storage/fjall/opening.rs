@@ -51,6 +51,8 @@ struct Opening {
     /// Whether the store was closed cleanly when the node last stopped.
     was_closed: bool,
     notes: Vec<String>,
+    /// The note about a damaged snapshot. A damaged log means a quarantine.
+    damage: Option<String>,
     /// Whether one of the two copies in the term and vote file was unreadable. The lost copy may
     /// have been the newer one.
     fence_was_torn: bool,
@@ -146,6 +148,7 @@ impl Opening {
             snapshots,
             was_closed,
             notes,
+            damage: None,
             fence_was_torn,
             was_mark_synced,
             now,
@@ -264,7 +267,9 @@ impl Opening {
         match self.snapshots.verify_for_start(stored) {
             Ok(()) => Ok(true),
             Err(error) if is_snapshot_lost(&error) => {
-                self.notes.push(format!("snapshot {} cannot be used: {error}", stored.meta.last));
+                let note = format!("snapshot {} cannot be used: {error}", stored.meta.last);
+                self.damage = Some(note.clone());
+                self.notes.push(note);
                 self.snapshots.put_aside(&stored.meta)?;
                 Ok(false)
             }
@@ -394,6 +399,7 @@ impl Opening {
             min_free_bytes: self.min_free_bytes,
             database_body_bytes_max: super::DATABASE_BODY_BYTES_MAX,
             now: self.clock,
+            damage: self.damage,
             loaded: Some(Loaded { recovered, notes: self.notes, store: self.owner.store }),
             failure: None,
             _lock: self.lock,

@@ -86,7 +86,7 @@ use crate::model::lineage::{Ancestry, Lineage};
 use crate::model::provenance::Provenance;
 use crate::model::sent::{SENT_RETENTION, SentMessage};
 use crate::model::succession::Sighting;
-use crate::model::{Message, Setting, message};
+use crate::model::{HaltReason, Message, Setting, message};
 use crate::raft::{Conditions, Configuration, Envelope, Epoch, Incarnation, MessageKind, NodeId};
 use crate::util::mutants::mutant;
 use crate::util::random;
@@ -197,6 +197,15 @@ pub enum KnownPeerError {
     NotSaved(String),
 }
 
+/// What a node tells its peers when it halts.
+#[derive(Debug)]
+pub(crate) struct Halt {
+    pub message: String,
+    pub cause: HaltReason,
+    /// Whether `message` is the evidence of a safety violation. That of a panic is not.
+    pub is_violation: bool,
+}
+
 /// Why a node cannot communicate with its peers.
 #[derive(Debug, thiserror::Error)]
 pub enum TcpError {
@@ -279,8 +288,13 @@ impl LocalNode {
         info.predecessor = standing.ancestry.predecessor();
         let latest = standing.successors.outlived().iter().max_by_key(|id| id.created_at_us);
         info.outlived = latest.map(|id| id.cluster);
-        if let Some((reason, is_violation)) = shared.halt.get() {
-            *(if *is_violation { &mut info.violation } else { &mut info.halted }) = Some(reason.clone());
+        match shared.halt.get() {
+            Some(halt) if halt.is_violation => info.violation = Some(halt.message.clone()),
+            Some(halt) => {
+                info.halted = Some(halt.message.clone());
+                info.halt_cause = Some(halt.cause);
+            }
+            None => {}
         }
         PeerHello {
             magic: MAGIC,
@@ -312,7 +326,7 @@ struct Shared {
     /// The newest configuration that is known to be committed.
     committed: Mutex<Option<Configuration>>,
     /// Why this node has halted, and whether that was a safety violation.
-    halt: OnceLock<(String, bool)>,
+    halt: OnceLock<Halt>,
     malformed: AtomicU64,
     /// The id and alarm text of recent connection attempts by non-members, and when the alarm ends. The oldest is first.
     non_members: Mutex<VecDeque<(NodeId, String, Instant)>>,
@@ -680,9 +694,9 @@ impl Peers {
     }
 
     /// Tells the peers why this node halted. Each peer raises an alarm until this node reconnects.
-    pub(crate) async fn announce_halt(&self, reason: &str, is_violation: bool) {
+    pub(crate) async fn announce_halt(&self, halt: Halt) {
         let shared = self.shared();
-        shared.halt.get_or_init(|| (reason.to_owned(), is_violation));
+        shared.halt.get_or_init(|| halt);
         let Some(local) = lock(&shared.local).clone() else { return };
         let peers = shared.roster.all();
         futures_util::future::join_all(peers.iter().map(|peer| dialer::repeat_handshake(shared, &local, peer))).await;

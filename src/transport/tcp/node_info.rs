@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::model::lineage::Predecessor;
+use crate::model::{HaltReason, old_wording};
 use crate::raft::{Configuration, Epoch, Incarnation, Index, NodeId};
 use crate::util::codec;
 use crate::util::text::sanitize_str;
@@ -23,6 +24,7 @@ const HALTED: u8 = 7;
 const COMMITTED_MEMBERS: u8 = 8;
 const PREDECESSOR: u8 = 9;
 const OUTLIVED: u8 = 10;
+const HALT_CAUSE: u8 = 11;
 
 /// The description of a safety violation is truncated to this many bytes.
 const VIOLATION_BYTES_MAX: usize = 160;
@@ -90,6 +92,7 @@ pub(crate) struct NodeInfo {
     pub violation: Option<String>,
     /// Why the node has halted, if it has. A safety violation is reported in `violation` instead.
     pub halted: Option<String>,
+    pub halt_cause: Option<HaltReason>,
     /// The newest membership that the node knows to be committed.
     pub committed_members: Option<MemberIds>,
     pub predecessor: Option<Predecessor>,
@@ -148,6 +151,7 @@ impl NodeInfo {
             (INCARNATIONS, Some(codec::encode(&self.incarnations))),
             (MEMBERSHIP, Some(codec::encode(&self.membership))),
             (VIOLATION, violation.map(|reason| codec::encode(&reason))),
+            (HALT_CAUSE, self.halt_cause.as_ref().map(codec::encode)),
             (HALTED, halted.map(|reason| codec::encode(&reason))),
             (PREDECESSOR, self.predecessor.as_ref().map(codec::encode)),
             (OUTLIVED, self.outlived.as_ref().map(codec::encode)),
@@ -182,11 +186,17 @@ impl NodeInfo {
                 LISTENS => info.listens = codec::decode(&part).ok(),
                 VIOLATION => info.violation = codec::decode(&part).ok(),
                 HALTED => info.halted = codec::decode(&part).ok(),
+                HALT_CAUSE => info.halt_cause = codec::decode(&part).ok(),
                 COMMITTED_MEMBERS => info.committed_members = codec::decode(&part).ok(),
                 PREDECESSOR => info.predecessor = codec::decode(&part).ok(),
                 OUTLIVED => info.outlived = codec::decode(&part).ok(),
                 _ => {}
             }
+        }
+
+        // Release 0.8.0 sends no cause.
+        if let (Some(reason), None) = (&info.halted, info.halt_cause) {
+            info.halt_cause = old_wording::cause_of_halt(reason);
         }
         info
     }

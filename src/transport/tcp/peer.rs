@@ -480,7 +480,7 @@ impl Peer {
             }
             if let Some(why) = theirs.halted.as_deref().map(sanitize_str) {
                 let text = format!("{id} halted: {why}");
-                problems.push(about_peer(AlarmKind::Halted { reason: why }, text));
+                problems.push(about_peer(AlarmKind::Halted { reason: why, cause: theirs.halt_cause }, text));
             }
         }
         if let Some((late, total)) = self.prober().frequent_lateness().filter(|_| self.is_connected()) {
@@ -509,20 +509,16 @@ impl Peer {
         };
         let current = errors.refused_inbound.iter().filter(|refusal| !has_left(refusal));
         let recent = current.filter_map(|refusal| self.refusal_problem(refusal));
-        // One refusal can show up on both the incoming and the outgoing connection. The two error
-        // texts then differ only in the address. Compare them without it, so that the refusal is
-        // reported once.
-        let dialed = errors.last_dial.as_ref().and_then(|error| self.strip_peer_prefix(error.text()));
-        problems.extend(recent.filter(|problem| dialed.is_none() || self.strip_peer_prefix(&problem.text) != dialed));
+        // One refusal can show up on both the incoming and the outgoing connection.
+        let is_dialed = |problem: &Problem| match &errors.last_dial {
+            Some(DialError::Alarm(dialed)) => (&dialed.kind, dialed.about) == (&problem.kind, problem.about),
+            Some(DialError::Transient(_)) | None => false,
+        };
+        problems.extend(recent.filter(|problem| !is_dialed(problem)));
         // The refusal of either process names only that one.
         problems.retain(|problem| problem.kind != AlarmKind::Duplicate || problem.about.is_none());
         problems.extend(errors.duplicate.clone().map(|text| about_peer(AlarmKind::Duplicate, text)));
         problems
-    }
-
-    /// Strips this peer's id and address from the start of an error message.
-    fn strip_peer_prefix<'a>(&self, message: &'a str) -> Option<&'a str> {
-        Some(message.strip_prefix(&format!("{} at ", self.id))?.split_once(' ')?.1)
     }
 
     /// Returns the peer's connection state and counters. The caller adds the counts of messages

@@ -152,8 +152,23 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
     StatusItem { priority: 10, long: vec![span(format!("{short}{more}"), style)], short: vec![span(short, style)] }
 }
 
+/// How many members are up, or connected to each other.
+pub(crate) struct Attendance {
+    count: Option<usize>,
+    members: usize,
+    word: &'static str,
+}
+
+impl Attendance {
+    /// Formats it as in `2 of 3 up`, with `separator` between the numbers.
+    pub(crate) fn describe(&self, separator: &str) -> String {
+        let count = self.count.map_or_else(|| "?".to_owned(), |count| count.to_string());
+        format!("{count}{separator}{} {}", self.members, self.word)
+    }
+}
+
 /// Counts the members that are up. If a fault divides them, counts the largest side instead.
-pub(crate) fn count_members(view: &ClusterView) -> (String, Slot) {
+pub(crate) fn count_members(view: &ClusterView) -> Attendance {
     let is_member = |id: &NodeId| !view.is_outsider(*id);
     let members: Vec<_> = view.nodes.iter().filter(|node| is_member(&node.id)).collect();
     let runs = |id: &&NodeId| is_member(id) && view.node(**id).is_some_and(NodeView::is_running);
@@ -178,13 +193,13 @@ pub(crate) fn count_members(view: &ClusterView) -> (String, Slot) {
         let cut_off = running.iter().filter(|node| is_cut_off(node)).count();
         (Some(running.len() - cut_off), if cut_off > 0 { "connected" } else { "up" })
     };
-    let shown = count.map_or_else(|| "?".to_owned(), |count| count.to_string());
-    (format!("{shown} of {} {word}", members.len()), if count == Some(members.len()) { Slot::Ok } else { Slot::Warn })
+    Attendance { count, members: members.len(), word }
 }
 
 fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
-    let (text, slot) = count_members(view);
-    status_item(EXPANDABLE, vec![span(text, theme.style(slot))])
+    let attendance = count_members(view);
+    let slot = if attendance.count == Some(attendance.members) { Slot::Ok } else { Slot::Warn };
+    status_item(EXPANDABLE, vec![span(attendance.describe(" of "), theme.style(slot))])
 }
 
 fn joint(view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
@@ -304,7 +319,7 @@ pub(crate) fn draw_one_line(state: &State, theme: &Theme, area: Rect, buf: &mut 
         (held, SessionMode::Owner) => format!("{} ", held.name().to_uppercase()),
         (held, mode) => format!("{} {} ", held.name().to_uppercase(), mode.name().to_uppercase()),
     };
-    let up = count_members(view).0.replacen(" of ", "/", 1);
+    let up = count_members(view).describe("/");
     let forms = [
         format!("raft-tui {held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),
         format!("{held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),

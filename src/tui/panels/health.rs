@@ -109,7 +109,7 @@ pub(crate) fn problems(state: &State, view: &ClusterView, theme: &Theme) -> Vec<
         StatusItem { priority, long: vec![span(format!("{short}: {more}"), style)], short: vec![span(short, style)] }
     };
     let halted = view.nodes.iter().filter_map(|node| match &node.run_state {
-        RunState::Halted { reason } => Some((node.id, reason)),
+        RunState::Halted { reason, .. } => Some((node.id, reason)),
         _ => None,
     });
     let (nodes, reasons): (Vec<_>, Vec<_>) = halted.unzip();

@@ -93,7 +93,7 @@ pub(crate) fn run_state_lines(context: &DrawContext<'_>, node: &NodeView, column
     let mut lines = vec![vec![span(label("role"), theme.style(Slot::Muted)), span(role, style)]];
     let stale = context.state.stale_age(node);
     let cause = match &node.run_state {
-        RunState::Halted { reason } => Some((safe(reason), Slot::Bad)),
+        RunState::Halted { reason, .. } => Some((safe(reason), Slot::Bad)),
         RunState::Unreachable { reason, .. } => {
             Some((format!("{}. It may or may not be running", safe(reason)), Slot::Warn))
         }

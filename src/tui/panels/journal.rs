@@ -37,10 +37,10 @@ fn describe(state: &State, event: &ClusterEvent) -> Option<String> {
         ClusterEventKind::Node { node, event } if matches!(event.kind, EventKind::Started { epoch, .. } if epoch.0 == 1) => {
             Some(format!("{node} starts for the first time"))
         }
-        ClusterEventKind::Node { event, .. }
+        ClusterEventKind::Node { node, event }
             if matches!(event.kind, EventKind::BecameFollower { .. } | EventKind::TransferStarted { .. }) =>
         {
-            Some(milestones::without_reference(&message).to_owned())
+            Some(narrate::describe_raft_event(*node, event))
         }
         ClusterEventKind::Faults { .. } => Some(message),
         _ => milestones::describe(&state.view, event, &message, None),

@@ -293,7 +293,7 @@ fn table_row(context: &DrawContext<'_>, node: &NodeView, columns: &[Spec], role_
     let role = span(truncate(&role, role_width, context.glyphs).into_owned(), style);
     let mut cells = label_cells(context, node.id, role, context.state.panels.nodes.selected == node.id);
     // A halted node shows the reason instead of its last numbers, which remain on its detail page.
-    if let RunState::Halted { reason } = &node.run_state {
+    if let RunState::Halted { reason, .. } = &node.run_state {
         return TableRow { cells, rest: vec![spacer(1), span(safe(reason), context.theme.style(Slot::Bad))] };
     }
     cells.extend(columns.iter().map(|spec| spec.cell(context, node)));

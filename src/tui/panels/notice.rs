@@ -7,7 +7,7 @@ use super::health::Cause;
 use super::presentation::active_show;
 use super::{events, health, tour};
 use crate::diagnosis;
-use crate::model::{ClusterView, FaultKind, NodeView, RunState};
+use crate::model::{ClusterView, FaultKind, InjectedKind, NodeView, RunState};
 use crate::tui::action::BrowseAction;
 use crate::tui::layout::Areas;
 use crate::tui::state::{InputMode, State};
@@ -103,7 +103,7 @@ fn experiment_tip(state: &State, view: &ClusterView) -> Option<String> {
         return Some(format!("New here? {} starts a tour.", key(BrowseAction::Tour)));
     }
     let leader = working_leader(view)?;
-    let has_partitioned = view.history.faults().any(|fault| fault.kind == FaultKind::Partition);
+    let has_partitioned = view.history.faults().any(|fault| fault.kind == FaultKind::Injected(InjectedKind::Partition));
     Some(if view.history.faults().next().is_none() {
         format!("Try: {} crashes the leader.", state.keys_for(leader.id, BrowseAction::Crash))
     } else if view.clients.applied == 0 {

@@ -183,7 +183,7 @@ fn help_finds_operations_symbols_and_terms() {
 fn heal_answer_lists_nodes_that_are_still_stopped() {
     let mut view = views::healthy(5);
     view.nodes[4].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
-    view.nodes[3].run_state = RunState::Halted { reason: "the disk failed: replace it".into() };
+    view.nodes[3].run_state = RunState::Halted { reason: "the disk failed: replace it".into(), cause: None };
     let mut screen = Screen::new(120, 40, view);
     screen.keys("H");
     screen.observe(Observation::Answered { id: 1, answer: Answer::Done(String::from("healed")) });

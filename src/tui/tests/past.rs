@@ -22,7 +22,7 @@ pub(super) fn journal() -> JournalPart {
     };
     let node =
         |kind| ClusterEventKind::Node { node: NodeId(1), event: Event { term: Term(6), cause: Cause::Tick, kind } };
-    let ends = ClusterEventKind::Note { node: NodeId(1), note: "it is shutting down on request".into() };
+    let ends = ClusterEventKind::ShuttingDown { node: NodeId(1) };
     JournalPart {
         now_unix_us: START_UNIX.as_micros(),
         entries: vec![

@@ -188,7 +188,7 @@ fn node_states_differ_in_monochrome() {
             views::change(&mut view.nodes[0], |own| own.status.hard_state.current_term = Term(6));
         }),
         ("crashed", |view| view.nodes[0].run_state = RunState::Crashed { at: RealTime::ZERO }),
-        ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: "disk".into() }),
+        ("halted", |view| view.nodes[0].run_state = RunState::Halted { reason: "disk".into(), cause: None }),
         ("starting", |view| view.nodes[0].run_state = RunState::Starting),
         ("quarantined", |view| views::change(&mut view.nodes[0], |own| own.status.quarantined = true)),
         ("paused", |view| view.nodes[0].run_state = RunState::Paused),

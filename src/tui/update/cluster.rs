@@ -126,12 +126,16 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     let latest =
         state.events.lines.back().filter(|line| !line.is_from_journal).map_or(ClusterTime::ZERO, |line| line.at);
     let at = state.view.now.max(latest);
-    let text = format!("$ {}: {message}", pending.line);
     let is_milestone = !milestones::is_echo(&pending.operation, answer);
-    let line = masked(state, &pending, &text);
-    let mut effects = vec![Effect::Record(Record::Answer { at, line, is_ok: answer.is_ok(), is_milestone })];
-    state.events.push(EventLine::answer(at, state.view.unix_time_at(at), text, tone, is_milestone));
-    if is_from_scene || (milestones::changes_clock(&pending.operation) && answer.is_ok()) {
+    let (command, result) = match masked(state, &pending) {
+        Some(command) => (command, None),
+        None => (pending.line.clone(), Some(message.clone())),
+    };
+    let mut effects = vec![Effect::Record(Record::Answer { at, command, result, is_ok: answer.is_ok(), is_milestone })];
+    let unix_time = state.view.unix_time_at(at);
+    state.events.push(EventLine::answer(at, unix_time, &pending.line, Some(&message), tone, is_milestone));
+
+    if is_from_scene || (pending.operation.changes_clock() && answer.is_ok()) {
         // Clear the toast. Keep a warning, because it may be about a key that the user pressed
         // while the operation ran. An operation from a presentation scene clears warnings too.
         state.toast.take_if(|toast| is_from_scene || toast.tone != Tone::Warn);
@@ -145,13 +149,11 @@ fn on_answer(state: &mut State, id: OperationId, answer: &Answer) -> Vec<Effect>
     effects
 }
 
-/// Returns an answer's text for the recording, with values masked if the session masks them.
-fn masked(state: &State, pending: &PendingOperation, text: &str) -> String {
+/// Returns an operation's command line with its values masked, if it has any and the session masks them.
+fn masked(state: &State, pending: &PendingOperation) -> Option<String> {
     let has_values = matches!(pending.operation, Operation::Submit { .. } | Operation::Read { .. });
-    if has_values && state.view.session.values_masked {
-        return format!("$ {}", state.session.grammar().commands().mask_values(&pending.line));
-    }
-    text.to_owned()
+    let is_masked = has_values && state.view.session.values_masked;
+    is_masked.then(|| state.session.grammar().commands().mask_values(&pending.line))
 }
 
 fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
@@ -169,6 +171,7 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         }
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
+        | ClusterEventKind::ShuttingDown { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Finding { .. }
         | ClusterEventKind::Faults { .. }
@@ -208,6 +211,7 @@ fn event_line(
         ClusterEventKind::Node { event, .. } => Some(event.cause.to_string()),
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
+        | ClusterEventKind::ShuttingDown { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Finding { .. }
         | ClusterEventKind::Applied { .. }
@@ -241,6 +245,7 @@ fn node(what: &ClusterEventKind) -> Option<NodeId> {
         ClusterEventKind::Node { node, .. }
         | ClusterEventKind::RunState { node, .. }
         | ClusterEventKind::Note { node, .. }
+        | ClusterEventKind::ShuttingDown { node }
         | ClusterEventKind::Polled { node, .. }
         | ClusterEventKind::Applied { node, .. } => Some(*node),
         ClusterEventKind::Dropped { to, .. } => Some(*to),
@@ -267,6 +272,7 @@ fn routine(cluster_event: &ClusterEvent) -> Option<Routine> {
         ClusterEventKind::Node { .. }
         | ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
+        | ClusterEventKind::ShuttingDown { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Finding { .. }
         | ClusterEventKind::Faults { .. }
@@ -287,9 +293,10 @@ fn tone(cluster_event: &ClusterEvent) -> Tone {
         ClusterEventKind::Node { event, .. } => {
             matches!(event.kind, EventKind::BecameLeader | EventKind::QuarantineLeft)
         }
-        ClusterEventKind::Finding { lasted, .. } => lasted.is_some(),
+        ClusterEventKind::Finding { ending, .. } => ending.is_some(),
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
+        | ClusterEventKind::ShuttingDown { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Applied { .. }
         | ClusterEventKind::Faults { .. }

@@ -134,15 +134,8 @@ fn conforms(view: &ClusterView, capabilities: Capabilities) -> String {
         .expect("the recording should be intact");
     let Record::View(replayed) = &read[0].record else { panic!("a view was recorded") };
     let mut recorded = view.nodes.clone();
-    for label in recorded.iter_mut().filter_map(|node| node.label.as_mut()) {
-        label.verbatim = None;
-    }
     for connection in recorded.iter_mut().filter_map(|node| node.connection.as_mut()) {
         connection.peer_address.clear();
-    }
-    for polling in recorded.iter_mut().filter_map(|node| node.vitals.polling.as_mut()) {
-        polling.is_about_setting = false;
-        polling.started_unix_ms = None;
     }
     assert_eq!((&replayed.nodes, diagnosis::describe_writes(replayed)), (&recorded, diagnosis::describe_writes(view)));
 

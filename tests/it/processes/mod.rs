@@ -57,6 +57,7 @@ mod power_failure;
 mod printed_steps;
 mod recorder;
 mod repeated_commands;
+mod replays;
 mod resource_faults;
 mod restored_disks;
 mod round_trips;

@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use bytes::Bytes;
 use raft_tui::machine::sessions::SessionRequest;
+use raft_tui::model::InjectedKind;
 use raft_tui::model::operation::Access;
 use raft_tui::model::policy::ChaosFlags;
 use raft_tui::model::{ClockRate, LinkRule, Links, NodeEnvironment, RunState};
@@ -498,6 +499,7 @@ pub fn cut(number: u64, ttl_ms: u64) -> ControlRequest {
     let rule = LinkRule::Cut { kind: None };
     let links = vec![(Links::Between(NodeId(1), NodeId(3)), rule)];
     ControlRequest::Fault(Fault {
+        kind: InjectedKind::Other,
         number,
         text: "cut n1<>n3".into(),
         links,
@@ -511,6 +513,7 @@ pub fn cut(number: u64, ttl_ms: u64) -> ControlRequest {
 /// Returns sample requests that cover every access level.
 pub fn sample_requests() -> Vec<ControlRequest> {
     let fault = Fault {
+        kind: InjectedKind::Other,
         number: 9,
         text: "slow-disk n3 50ms".into(),
         links: Vec::new(),

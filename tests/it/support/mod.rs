@@ -36,6 +36,7 @@ pub mod proxy;
 pub mod recorded_nats;
 #[cfg(target_os = "linux")]
 pub mod relay;
+pub mod replayed;
 pub mod require;
 #[allow(dead_code, reason = "the unit tests use the rest")]
 pub mod screen;

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use raft_tui::model::cluster_view::LinkState;
 use raft_tui::model::{
     Access, ActiveFault, Alarm, Answer, Capabilities, ClientsView, ClusterEvent, ClusterEventKind, ClusterView,
-    ConnectionInfo, Hosting, Latency, LinkRule, Links, LoadView, LogFacts, Metrics, NativeReport, NodeView,
-    Observation, Pace, RunState, SessionMode, SessionView, Supported,
+    ConnectionInfo, Hosting, InjectedKind, Latency, LinkRule, Links, LoadView, LogFacts, Metrics, NativeReport,
+    NodeView, Observation, Pace, RunState, SessionMode, SessionView, Supported,
 };
 use raft_tui::raft::event::{ProgressMode, StepDownReason};
 use raft_tui::raft::status::Status;
@@ -78,6 +78,7 @@ fn status(number: u64) -> Status {
 /// Returns the report of a follower of n3 in term 7, with a log up to index 131.
 pub fn report(number: u64) -> NativeReport {
     NativeReport {
+        damage: None,
         status: status(number),
         heartbeat_ticks: 5,
         election_timeout_ticks: 15,
@@ -283,6 +284,7 @@ pub fn busy() -> ClusterView {
     view.faults = vec![ActiveFault {
         number: 1,
         text: String::from("delay n3>n2 80ms"),
+        kind: InjectedKind::Other,
         nodes: vec![id(2), id(3)],
         disk_delay: None,
         disk_full: false,
@@ -407,6 +409,7 @@ pub fn partitioned() -> ClusterView {
     view.faults = vec![ActiveFault {
         number: 1,
         text: String::from("partition 1,2/3,4,5"),
+        kind: InjectedKind::Partition,
         nodes: (1..=5).map(id).collect(),
         disk_delay: None,
         disk_full: false,
@@ -461,7 +464,7 @@ pub fn broken_disks() -> ClusterView {
         report.metrics.uncommitted_us = Some(4_200_000);
     });
     let why = "the disk refused a write (input/output error): restart n4 when it is repaired";
-    view.nodes[3].run_state = RunState::Halted { reason: String::from(why).into() };
+    view.nodes[3].run_state = RunState::Halted { reason: why.into(), cause: None };
     view
 }
 
@@ -540,6 +543,7 @@ pub fn drill() -> ClusterView {
         ActiveFault {
             number: 1,
             text: String::from("delay n3>n2 80ms"),
+            kind: InjectedKind::Other,
             nodes: vec![id(2), id(3)],
             disk_delay: None,
             disk_full: false,
@@ -551,6 +555,7 @@ pub fn drill() -> ClusterView {
         ActiveFault {
             number: 2,
             text: String::from("loss n1 20%"),
+            kind: InjectedKind::Other,
             nodes: vec![id(1)],
             disk_delay: None,
             disk_full: false,
@@ -727,7 +732,7 @@ pub fn hostile(text: &str) -> ClusterView {
     text.clone_into(&mut view.name);
     text.clone_into(&mut view.data_dir);
     text.clone_into(&mut view.faults[0].text);
-    view.nodes[3].run_state = RunState::Halted { reason: text.into() };
+    view.nodes[3].run_state = RunState::Halted { reason: text.into(), cause: None };
     change(&mut view.nodes[0], |report| report.notes = vec![text.to_owned()]);
     view
 }

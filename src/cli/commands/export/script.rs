@@ -13,16 +13,6 @@ use crate::recording::{Record, Recording};
 use crate::util::text::{is_safe, safe};
 use crate::util::units::clock;
 
-/// Extracts the command from an answer such as `crash n3: n3 crashed`. Returns `None` for a write or a
-/// read whose end is unclear, because a key contains the separator.
-fn extract_command(answer: &str, grammar: Grammar) -> Option<&str> {
-    let starts = answer.match_indices(": ").filter_map(|(end, _)| answer.get(..end));
-    let mut commands = starts.filter(|line| grammar.parse(line).is_ok());
-    let first = commands.next()?;
-    let is_unclear = is_client(&grammar.parse(first).ok()?) && commands.next().is_some();
-    if is_unclear { None } else { Some(first) }
-}
-
 /// Rewrites an operation so that it still works if a transfer to the recorded leader fails.
 fn generalize(mut operation: Operation, view: &ClusterView) -> Operation {
     match &mut operation {
@@ -106,8 +96,10 @@ impl Script {
             }
             // The lines were recorded with their escapes. Escaping one again would change its values.
             Record::Sent { line } if is_safe(&line) => self.send(&line),
-            Record::Answer { line, is_ok, .. } if is_safe(&line) => self.answer(line.trim_start_matches("$ "), is_ok),
-            Record::Answer { line, .. } => self.lines.push(omitted(&safe(&line), "it contains control characters")),
+            Record::Answer { command, .. } if !is_safe(&command) => {
+                self.lines.push(omitted(&safe(&command), "it contains control characters"));
+            }
+            Record::Answer { command, result, is_ok, .. } => self.answer(&command, result.as_deref(), is_ok),
             _ => {}
         }
     }
@@ -172,25 +164,24 @@ impl Script {
         self.lines.push(text);
     }
 
-    fn answer(&mut self, answer: &str, is_ok: bool) {
-        if let Some(position) = self.abbreviated.iter().position(|command| answer.starts_with(command)) {
+    fn answer(&mut self, command: &str, result: Option<&str>, is_ok: bool) {
+        if let Some(position) = self.abbreviated.iter().position(|known| known == command) {
             self.abbreviated.remove(position);
             return;
         }
-        let is_answered =
-            |sent: &Unanswered| answer.strip_prefix(&sent.command).is_some_and(|rest| rest.starts_with(": "));
-        // Drills and earlier releases record only the answers.
+
+        // Drills and earlier releases record only the answers. A masked command has no result.
+        let is_answered = |sent: &Unanswered| sent.command == command;
         let was_sent = self.unanswered.iter().any(is_answered);
-        if !was_sent
-            && let Some(command) = extract_command(answer, self.grammar)
-            && !self.grammar.is_abbreviated(command)
-        {
+        if !was_sent && result.is_some() && !self.grammar.is_abbreviated(command) {
             self.send(command);
         }
+        let answer = result.map_or_else(|| command.to_owned(), |result| format!("{command}: {}", safe(result)));
         let Some(position) = self.unanswered.iter().position(is_answered) else {
-            self.lines.push(omitted(answer, "it is masked or incomplete"));
+            self.lines.push(omitted(&answer, "it is masked or incomplete"));
             return;
         };
+
         let sent = self.unanswered.remove(position);
         if is_ok && impact::is_fault(&sent.operation) {
             // Views from before the fault took effect do not show that the leader survived it.

@@ -165,7 +165,7 @@ fn serve(mut settings: Settings, arguments: &NodeArguments) -> anyhow::Result<Ex
                     format!("raft-tui: {id} halted: {message}")
                 });
                 // An injected disk failure gets the same exit code as a real one.
-                if reason == HaltReason::Injected { Exit::Io } else { Exit::from_halt_reason(reason) }
+                if reason.is_injected() { Exit::Io } else { Exit::from_halt_reason(reason) }
             }
         })
     });

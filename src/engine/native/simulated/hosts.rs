@@ -313,6 +313,8 @@ impl Inner {
         host.reported_at = Some(made_at);
         host.report.send_replace(Some(Arc::new(Report {
             halt: None,
+            violation: status.halted.clone(),
+            damage: report.damage,
             status,
             metrics: report.metrics,
             facts: report.facts,
@@ -377,7 +379,7 @@ impl Inner {
         if !is_intentional && self.worst_halt != Some(HaltReason::Violation) {
             self.worst_halt = Some(halt_reason);
         }
-        self.on_stopped(node, RunState::Halted { reason: message.into() });
+        self.on_stopped(node, RunState::Halted { reason: message.into(), cause: Some(halt_reason) });
     }
 
     /// Halts all nodes after a safety violation. The violation is attributed to `node`, which acted
@@ -394,7 +396,10 @@ impl Inner {
         let is_alive = |host: &Host| matches!(host.service.run_state(), RunState::Starting | RunState::Running);
         let alive = self.hosts.iter().filter(|(_, host)| is_alive(host));
         for node in alive.map(|(node, _)| *node).collect::<Vec<_>>() {
-            self.on_stopped(node, RunState::Halted { reason: message.clone().into() });
+            self.on_stopped(
+                node,
+                RunState::Halted { reason: message.as_str().into(), cause: Some(HaltReason::Violation) },
+            );
         }
     }
 

@@ -64,7 +64,7 @@ const REQUESTS_MAX: usize = 4_096;
 /// Starts a simulated cluster, which runs until the session quits or is dropped. The nodes always
 /// use in-memory logs and the default state machine, regardless of `spec`. Must be called within a
 /// tokio runtime.
-pub(crate) fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
+pub fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
     if spec.nodes == 0 || spec.nodes > NODES_MAX {
         return Err(ClusterError::InvalidNodeCount { nodes: spec.nodes, max: NODES_MAX });
     }

@@ -17,12 +17,11 @@ use super::rates::Rates;
 use super::reading::{ListedMember, Measurement, RaftPosition, SourceError, SourceReading};
 use crate::engine::EngineOptions;
 use crate::model::confirmation::Confirmation;
-use crate::model::event::{POLLED_LEADER, POLLED_TERM};
 use crate::model::growth::Growth;
 use crate::model::lag_trend::{LagTrend, Positions};
 use crate::model::timing::{SECOND_LOOK, STUCK_TIME};
-use crate::model::{Cause, ConnectFailure, Figure};
-use crate::raft::{Epoch, NodeId, Role};
+use crate::model::{Cause, ConnectFailure, Figure, PolledChange};
+use crate::raft::{Epoch, NodeId, Role, Term};
 use crate::safety::revisions::RevisionSample;
 use crate::util::text::{clip, safe};
 use crate::util::time::{ClusterTime, RealTime};
@@ -239,7 +238,7 @@ pub(crate) struct MemberTracker {
     epoch: Epoch,
     /// When the source of the Raft state last reconnected, possibly to a restarted process.
     connected_us: u64,
-    changes: Vec<(u64, String)>,
+    changes: Vec<(u64, PolledChange)>,
     signals: signals::Pending,
 }
 
@@ -319,8 +318,8 @@ impl MemberTracker {
         if let Some(group) = result.as_ref().ok().and_then(|reading| reading.group.clone())
             && self.history.group.replace(group.clone()).is_some_and(|former| former != group)
         {
-            self.changes
-                .push((now_us, "is in a new Raft group with the same name; terms and indices start again".to_owned()));
+            let change = "is in a new Raft group with the same name; terms and indices start again";
+            self.changes.push((now_us, PolledChange::Other(change.into())));
             self.history = History { member: self.history.member.take(), group: Some(group), ..History::default() };
         }
         let slot = &mut self.slots[source];
@@ -537,15 +536,13 @@ impl MemberTracker {
                 // earlier commit samples, so that the entry does not count toward the write rate.
                 history.commits.iter_mut().for_each(|(_, commit)| *commit = commit.saturating_add(1));
             }
-            let term = now.term.map_or_else(String::new, |term| format!("{POLLED_TERM}{term}"));
-            self.changes.push((
-                now_us,
-                match now.leader.as_ref().and_then(|leader| directory.id(leader)) {
-                    _ if now.role == Role::Leader => format!("{POLLED_LEADER}{term}"),
-                    Some(leader) => format!("follows {leader}{term}"),
-                    None => "has lost its leader".to_owned(),
-                },
-            ));
+            let in_term = now.term.map_or_default(|term| format!(" in term {term}"));
+            let change = match now.leader.as_ref().and_then(|leader| directory.id(leader)) {
+                _ if now.role == Role::Leader => PolledChange::Elected { term: now.term.map(Term) },
+                Some(leader) => PolledChange::Other(format!("follows {leader}{in_term}")),
+                None => PolledChange::Other("has lost its leader".into()),
+            };
+            self.changes.push((now_us, change));
         }
         history.first_us.get_or_insert(now_us);
         let is_leaderless = match now.role {
@@ -618,7 +615,7 @@ impl MemberTracker {
 
     /// Removes and returns the changes observed in this member so far. Each is a timestamp and a
     /// description.
-    pub(crate) fn take_changes(&mut self) -> Vec<(u64, String)> {
+    pub(crate) fn take_changes(&mut self) -> Vec<(u64, PolledChange)> {
         std::mem::take(&mut self.changes)
     }
 

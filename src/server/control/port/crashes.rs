@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::dispatch::entry;
 use super::handshake::Peer;
 use super::state::ServerState;
+use crate::model::InjectedKind;
 use crate::model::refusal::{RefusalCode, Refused};
 use crate::server::control::audit::AuditEntry;
 use crate::server::control::leases::SavedLeases;
@@ -67,7 +68,14 @@ impl ServerState {
         self.spec.node.check_return().await?;
         self.check_precondition(if_unchanged)?;
         let lease = (entry.session, fault);
-        let held = self.lock().leases.hold_down(lease, &entry.actor, &entry.action, ttl_ms, self.now_ms());
+        let held = self.lock().leases.hold_down(
+            lease,
+            &entry.actor,
+            &entry.action,
+            InjectedKind::TimedCrash,
+            ttl_ms,
+            self.now_ms(),
+        );
         held.map_err(|error| Refused::new(error.code(), error.to_string()))?;
         if tokio::time::timeout(AUDIT_TIMEOUT, self.spec.audit.record_durably(entry.clone())).await != Ok(true) {
             self.lock().leases.heal(lease);
@@ -97,7 +105,7 @@ impl ServerState {
             let ttl_ms = until_ms.map_or(HALT_MS, |until_ms| until_ms.saturating_sub(now_ms));
             let text = format!("fail-disk {}", self.spec.id);
             // Without a lease, the node starts again at once.
-            let _ = inner.leases.hold_down((session, HALT_NUMBER), &owner, &text, ttl_ms, now_ms);
+            let _ = inner.leases.hold_down((session, HALT_NUMBER), &owner, &text, InjectedKind::Other, ttl_ms, now_ms);
         }
     }
 

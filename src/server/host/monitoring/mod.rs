@@ -34,7 +34,7 @@ use tokio::time::{Instant, timeout};
 use super::service::HostedNode;
 use super::{CrashedHost, Host, HostError, MonitoringConfig, preflight};
 use crate::model::RunState;
-use crate::model::{HaltCause, Setting};
+use crate::model::Setting;
 use crate::node::ClientOutcome;
 use crate::node::driver::ClientRequest;
 use crate::server::control::live_tokens::LiveTokens;
@@ -235,7 +235,7 @@ impl Server {
     fn check_liveness(&self) -> Result<(), String> {
         match &self.node.run_state() {
             // After an injected fault, the node either waits for its restart or exits.
-            state @ RunState::Halted { reason } if !state.has_halted_for(HaltCause::InjectedFault) => {
+            state @ RunState::Halted { reason, .. } if !state.is_halted_by_fault() => {
                 return Err(format!("the node halted: {reason}"));
             }
             RunState::Running => {}

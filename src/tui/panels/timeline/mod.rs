@@ -569,7 +569,8 @@ const fn node_of(what: &ClusterEventKind) -> Option<NodeId> {
     match what {
         ClusterEventKind::Node { node, .. }
         | ClusterEventKind::RunState { node, .. }
-        | ClusterEventKind::Note { node, .. } => Some(*node),
+        | ClusterEventKind::Note { node, .. }
+        | ClusterEventKind::ShuttingDown { node } => Some(*node),
         _ => None,
     }
 }

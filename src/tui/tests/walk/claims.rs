@@ -70,7 +70,7 @@ pub(super) fn check_screen(screen: &Screen, truth: &mut Truth) -> Verdict {
     }
     let indexes: Vec<_> = (0..areas.inner(areas.log).width).map(|x| log::index_at(state, &areas, x)).collect();
     for (y, node) in (1..).zip(nodes::sorted_nodes(state)) {
-        if let RunState::Halted { reason } = &node.run_state {
+        if let RunState::Halted { reason, .. } = &node.run_state {
             // A leader that removes itself stops before the others know that it has left.
             require(reason.contains("was removed from its cluster"), || "no node halts".into())?;
             continue;

@@ -18,6 +18,7 @@ use tokio::time::{sleep, sleep_until};
 use super::replies::Tape;
 use super::screens;
 use super::table::Diagnosis;
+use crate::support::replayed::Witness;
 
 /// How long to keep recording after the diagnosis. A replay may run slightly longer than the
 /// original, and must not run out of replies.
@@ -141,6 +142,7 @@ pub async fn diagnose_with(
         }
     };
     let mut subscription = session.subscribe();
+    let witness = Witness::of(&session);
     if let Some(tape) = &tape {
         // Repeated replies would look like a cluster that has frozen, so no command may watch on.
         let (session, end) = (session.clone(), tape.end());
@@ -160,5 +162,5 @@ pub async fn diagnose_with(
     while let Ok(event) = subscription.try_recv() {
         events.push(event.kind.clone());
     }
-    Diagnosis { exit, check, why, status, groups, json, screens, events }
+    Diagnosis { exit, check, why, status, groups, json, screens, events, recorded: witness.finish().await }
 }

@@ -14,6 +14,7 @@ use super::replies::{Call, Replies, StoredReply};
 use super::table::{Diagnosis, Row, TABLES, rows};
 use crate::support::golden::assert_golden;
 use crate::support::own_process::in_own_process;
+use crate::support::sweep::{sample, sweep};
 use crate::support::wait::until_async;
 
 /// In these rows, a login hangs or fails while others queue behind it. Tokio wakes them in a random
@@ -81,6 +82,21 @@ fn recorded_nomad_incidents_get_expected_diagnosis() {
 #[test]
 fn recorded_consul_incidents_get_expected_diagnosis() {
     in_own_process(|| check_rows(&consul::ENGINE));
+}
+
+/// Some rows have hundreds of views, so only the nightly run compares them all.
+fn check_replays(step: usize, views: usize) {
+    let mut failures = Vec::new();
+    for row in sample(step, rows()) {
+        let diagnosis = Replies::load(&row.name).unwrap().replay(row.engine);
+        failures.extend(diagnosis.recorded.check_replay(views).err().map(|error| format!("{}: {error}", row.name)));
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn replay_of_a_deployment_equals_its_session() {
+    in_own_process(|| check_replays(20, sweep(5, usize::MAX)));
 }
 
 #[test]

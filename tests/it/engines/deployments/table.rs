@@ -70,6 +70,7 @@ pub struct Diagnosis {
     /// The dashboard at the same moment.
     pub screens: Vec<String>,
     pub events: Vec<raft_tui::model::ClusterEventKind>,
+    pub recorded: crate::support::replayed::Recorded,
 }
 
 impl Diagnosis {

@@ -194,8 +194,11 @@ impl Branches {
     /// Shows a message on the console without recording it as an event of the run.
     fn notify(&self, text: String) {
         let number = self.current.run.events.back().map_or(0, |last| last.number);
-        let event =
-            ClusterEvent { number, at: self.current.run.now(), kind: ClusterEventKind::Clock { message: text } };
+        let event = ClusterEvent {
+            number,
+            at: self.current.run.now(),
+            kind: ClusterEventKind::Clock { message: text, is_setting: false },
+        };
         self.console.send(Observation::Event(Arc::new(event)));
     }
 

@@ -161,7 +161,8 @@ impl Run {
         let planned = std::mem::take(&mut lock(&self.shared.inner).planned);
         for (at_us, fault) in planned {
             let number = self.events.back().map_or(0, |last| last.number);
-            let text = ClusterEventKind::Clock { message: format!("fault injected by the seed: {fault}") };
+            let text =
+                ClusterEventKind::Clock { message: format!("fault injected by the seed: {fault}"), is_setting: false };
             observe(Observation::Event(Arc::new(ClusterEvent {
                 number,
                 at: ClusterTime::from_micros(at_us),

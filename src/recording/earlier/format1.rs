@@ -1,4 +1,4 @@
-//! Converts recordings from format 1, which supported only native nodes.
+//! Converts the records of format 1, which supported only native nodes, to those of format 2.
 //!
 //! These types mirror the layout of that format and must never change. A file in `tests/fixtures`
 //! tests them.
@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::{Block, BlockError, Record, TimedRecord};
+use super::{OldEvent, OldRecord};
 use crate::model::{
-    ActiveFault, Alarm, ClientsView, ClusterEvent, ClusterView, ConnectionInfo, LinkState, LoadView, NativeReport,
-    NodeEnvironment, NodeView, Pace, RunState, SafetyView, SentMessage, SessionView,
+    ActiveFault, Alarm, ClientsView, ClusterView, ConnectionInfo, LinkState, LoadView, NativeReport, NodeEnvironment,
+    NodeView, Pace, RunState, SafetyView, SentMessage, SessionView,
 };
 use crate::raft::{Configuration, Index, LogPosition, NodeId, PeerStatus, Role, Term};
-use crate::util::codec;
+use crate::recording::{Block, BlockError};
 use crate::util::time::{ClusterTime, RealTime, UnixTime};
 
 #[derive(Deserialize)]
-enum OldRecord {
+enum FirstRecord {
     View(Box<OldView>),
-    Event(ClusterEvent),
+    Event(OldEvent),
     Answer { at_us: u64, line: String, is_good: bool },
 }
 
@@ -132,21 +132,17 @@ impl From<OldView> for ClusterView {
     }
 }
 
-/// Converts a block from format 1 to the current format.
-pub(super) fn convert(block: &Block) -> Result<Block, BlockError> {
-    let mut bytes = Vec::new();
-    for (at_ms, record) in block.decode::<(u64, OldRecord)>()? {
+pub(super) fn records(block: &Block) -> Result<Vec<(u64, OldRecord)>, BlockError> {
+    let mut records = Vec::new();
+    for (at_ms, record) in block.decode::<(u64, FirstRecord)>()? {
         let record = match record {
-            OldRecord::View(view) => Record::View(Box::new((*view).into())),
-            OldRecord::Event(event) => Record::Event(event),
-            OldRecord::Answer { at_us, line, is_good } => {
-                Record::Answer { at: ClusterTime::from_micros(at_us), line, is_ok: is_good, is_milestone: true }
+            FirstRecord::View(view) => OldRecord::View(Box::new((*view).into())),
+            FirstRecord::Event(event) => OldRecord::Event(event),
+            FirstRecord::Answer { at_us, line, is_good } => {
+                OldRecord::Answer { at: ClusterTime::from_micros(at_us), line, is_ok: is_good, is_milestone: true }
             }
         };
-        let encoded = codec::encode(&TimedRecord { at_ms, record }).map_err(|_| BlockError)?;
-        bytes.extend_from_slice(&(encoded.len() as u32).to_le_bytes());
-        bytes.extend_from_slice(&encoded);
+        records.push((at_ms, record));
     }
-    // This runs whenever the file is opened, so use the faster compression.
-    Ok(Block { compressed: lz4_flex::block::compress_prepend_size(&bytes).into(), ..*block })
+    Ok(records)
 }
