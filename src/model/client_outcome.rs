@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 use super::{Advice, Message, RefusalCode, message};
 use crate::raft::{ChangeRefusal, Index, Lack, LogPosition, NodeId, Shortage, format_node_ids};
@@ -38,17 +38,17 @@ pub enum ClientOutcome {
     },
     /// The command had no effect and never will.
     NotApplied {
-        #[serde(rename = "why")]
+        #[serde(rename = "why", with = "as_text")]
         reason: FailureReason,
     },
     /// The command may take effect later, or never.
     Unknown {
-        #[serde(rename = "why")]
+        #[serde(rename = "why", with = "as_text")]
         reason: FailureReason,
     },
     /// The read was not answered. It can be repeated, because reads change nothing.
     ReadFailed {
-        #[serde(rename = "why")]
+        #[serde(rename = "why", with = "as_text")]
         reason: FailureReason,
     },
     /// The client's session has expired, so the command's outcome is unknown. An earlier attempt
@@ -56,11 +56,34 @@ pub enum ClientOutcome {
     SessionExpired,
 }
 
-/// Why a request was not applied, or why its outcome is unknown.
-///
-/// The control protocol sends the reason as text. Each reason that clients act on is deserialized
-/// into its own variant, so no other code has to compare strings.
-#[derive(Clone, Debug, PartialEq, Eq)]
+impl ClientOutcome {
+    pub(crate) const fn reason_mut(&mut self) -> Option<&mut FailureReason> {
+        match self {
+            Self::NotApplied { reason } | Self::Unknown { reason } | Self::ReadFailed { reason } => Some(reason),
+            _ => None,
+        }
+    }
+}
+
+/// An outcome is encoded with the text of its reason. The reason itself is a fact, so a client that
+/// does not know it still has the text.
+mod as_text {
+    use serde::{Deserialize as _, Deserializer, Serializer};
+
+    use super::FailureReason;
+
+    pub(super) fn serialize<S: Serializer>(reason: &FailureReason, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&reason.message())
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FailureReason, D::Error> {
+        String::deserialize(deserializer).map(FailureReason::from)
+    }
+}
+
+/// Why a request was not applied, or why its outcome is unknown. It is encoded by position, so new
+/// variants go at the end.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FailureReason {
     /// A later leader committed a different entry at the command's index.
     Replaced,
@@ -80,16 +103,11 @@ pub enum FailureReason {
     StateNotRestored,
     /// The client has found no leader before its timeout.
     NoLeaderInTime,
-    /// Like `Other`, but the client knows the cause. The code is not serialized.
+    /// Like `Other`, but with a category.
     Coded(RefusalCode, Message),
     /// Any other reason, as a message for the user. It never counts as transient.
     Other(Message),
 }
-
-/// Clients recognize a refusal for lack of space by this start, so it must never change.
-const NO_SPACE: &str = "out of disk space";
-/// Precedes a refusal for lack of memory on the wire, and is not shown.
-const NO_MEMORY: &str = "out of disk space or memory: ";
 
 impl FailureReason {
     pub(crate) fn no_space(shortage: &Shortage) -> Self {
@@ -97,10 +115,12 @@ impl FailureReason {
         let effect = "commands that add data are refused until data is deleted or";
         let message = match shortage.lack {
             Lack::Disk if shortage.refuses_all => {
-                message!["{NO_SPACE} on {nodes}: all commands are refused until space is added"]
+                message!["out of disk space on {nodes}: all commands are refused until space is added"]
             }
-            Lack::Disk => message!["{NO_SPACE} on {nodes}: {effect} space is added"],
-            Lack::DiskOrMemory => message!["{NO_SPACE} or memory on {nodes}: {effect} room is added; ", Advice::AskWhy],
+            Lack::Disk => message!["out of disk space on {nodes}: {effect} space is added"],
+            Lack::DiskOrMemory => {
+                message!["out of disk space or memory on {nodes}: {effect} room is added; ", Advice::AskWhy]
+            }
             Lack::Memory { leader } => {
                 let others: Vec<_> = shortage.nodes.iter().copied().filter(|node| *node != leader).collect();
                 let too = if others.is_empty() {
@@ -108,7 +128,7 @@ impl FailureReason {
                 } else {
                     format!(" (also full: {})", format_node_ids(&others))
                 };
-                message!["{NO_MEMORY}out of memory on {leader}{too}: {effect} memory is added"]
+                message!["out of memory on {leader}{too}: {effect} memory is added"]
             }
         };
         Self::Coded(RefusalCode::NoSpace, message)
@@ -142,65 +162,31 @@ impl FailureReason {
         }
     }
 
-    /// Returns the text sent over the wire. Already released clients match on this text, so it must
-    /// never change. To reword a message for users, change the `Display` implementation instead.
-    pub(crate) fn wire_text(&self) -> &str {
-        match self {
-            Self::Replaced => "another leader's entry was committed in its place",
-            Self::NotRunning => "the node does not run",
-            Self::Unconfirmed => "it is in the leader's log, but no majority confirmed it in time",
-            Self::ChangeInProgress => "another change of the members is under way: wait until it is complete",
-            Self::SessionFull => "this session has too many pending commands",
-            Self::ValueTooLarge => "the response exceeds the frame size limit: request less data",
-            Self::ReplyTooLarge => "the command was applied, but its response exceeds the frame size limit",
-            Self::StateNotRestored => "this node needs a leader before it can rebuild its state",
-            Self::NoLeaderInTime => "no leader was found in time",
-            Self::Coded(_, message) | Self::Other(message) => message,
-        }
-    }
-
     /// Describes the reason for a person.
     pub(crate) fn message(&self) -> Message {
         match self {
             Self::Replaced => "replaced by a newer leader".into(),
+            Self::NotRunning => "the node does not run".into(),
+            Self::Unconfirmed => "it is in the leader's log, but no majority confirmed it in time".into(),
+            Self::ChangeInProgress => "another change of the members is under way: wait until it is complete".into(),
+            Self::SessionFull => "this session has too many pending commands".into(),
+            Self::ValueTooLarge => "the response exceeds the frame size limit: request less data".into(),
+            Self::ReplyTooLarge => "the command was applied, but its response exceeds the frame size limit".into(),
             Self::StateNotRestored => "this node has yet to get its state from a leader".into(),
             Self::NoLeaderInTime => message!["no leader was found in time; check the nodes with ", Advice::Status],
-            Self::Coded(RefusalCode::NoSpace, text) if let Some(shown) = text.strip_prefix(NO_MEMORY) => shown.into(),
             Self::Coded(_, message) | Self::Other(message) => message.clone(),
-            _ => self.wire_text().into(),
         }
+    }
+
+    /// Returns the message of a reason that has one of its own.
+    pub(crate) const fn text_mut(&mut self) -> Option<&mut Message> {
+        if let Self::Coded(_, message) | Self::Other(message) = self { Some(message) } else { None }
     }
 }
 
 impl fmt::Display for FailureReason {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(&self.message())
-    }
-}
-
-impl Serialize for FailureReason {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.wire_text())
-    }
-}
-
-impl<'de> Deserialize<'de> for FailureReason {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        if text.starts_with(NO_SPACE) {
-            return Ok(Self::Coded(RefusalCode::NoSpace, text.into()));
-        }
-        let known = [
-            Self::Replaced,
-            Self::NotRunning,
-            Self::Unconfirmed,
-            Self::ChangeInProgress,
-            Self::SessionFull,
-            Self::ValueTooLarge,
-            Self::ReplyTooLarge,
-            Self::StateNotRestored,
-        ];
-        Ok(known.into_iter().find(|reason| reason.wire_text() == text).unwrap_or_else(|| text.into()))
     }
 }
 
@@ -228,32 +214,5 @@ impl From<String> for FailureReason {
 impl From<&'static str> for FailureReason {
     fn from(message: &'static str) -> Self {
         Self::Other(message.into())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::util::codec::{decode, encode};
-
-    #[test]
-    fn failure_reason_wire_format_matches_released_versions() {
-        let cases = [
-            ("another leader's entry was committed in its place", FailureReason::Replaced, true),
-            ("the node does not run", FailureReason::NotRunning, true),
-            ("it is in the leader's log, but no majority confirmed it in time", FailureReason::Unconfirmed, false),
-            (
-                "another change of the members is under way: wait until it is complete",
-                ChangeRefusal::UnderWay.into(),
-                false,
-            ),
-            ("any other text", FailureReason::Other("any other text".into()), false),
-        ];
-        for (text, reason, is_transient) in cases {
-            let released = encode(&text).unwrap();
-            assert_eq!(encode(&reason).unwrap(), released, "{text}");
-            assert_eq!(decode::<FailureReason>(&released).unwrap(), reason);
-            assert_eq!(reason.is_transient(), is_transient, "{text}");
-        }
     }
 }

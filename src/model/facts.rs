@@ -1,16 +1,17 @@
 //! The tags of the fields that travel beside their structs (`util/facts.rs`), in recordings, journals
-//! and the control protocol alike.
+//! and the control protocol alike. `server/control/wire.rs` has those of the protocol's own types.
 //!
 //! Each type has tags of its own, below 128. Never reuse one. The type of a fact is encoded by
 //! position too: it may gain variants at the end, and any other change needs a new tag.
 
 use std::sync::Arc;
 
-use super::exchange::FaultView;
+use super::exchange::{ControlReply, FaultView};
 use super::history::ClusterHistory;
 use super::journal::JournalEntry;
 use super::{
-    ActiveFault, Alarm, AlarmKind, ClusterEventKind, ClusterView, Lockout, Message, NativeReport, NodeView, RunState,
+    ActiveFault, Alarm, AlarmKind, ClusterEventKind, ClusterView, FailureReason, Lockout, Message, NativeReport,
+    NodeView, RunState,
 };
 use crate::util::facts::{Carrier, HasFacts};
 
@@ -116,6 +117,29 @@ impl HasFacts for ClusterEventKind {
 impl HasFacts for JournalEntry {
     fn carry(&mut self, carrier: &mut Carrier<'_>) {
         carrier.within(1, [&mut self.kind]);
+    }
+}
+
+impl HasFacts for ControlReply {
+    fn carry(&mut self, carrier: &mut Carrier<'_>) {
+        match self {
+            Self::Client(outcome) => carrier.within(1, outcome.reason_mut()),
+            Self::Refused { message, .. } => carrier.within(2, [message]),
+            Self::Journal(part) => carrier.within(3, &mut part.entries),
+            Self::Done(_) | Self::Backup(_) | Self::Reported => {}
+        }
+    }
+}
+
+impl HasFacts for FailureReason {
+    fn carry(&mut self, carrier: &mut Carrier<'_>) {
+        // A reason that was decoded from its text is `Other` so far.
+        let mut known = if matches!(self, Self::Other(_)) { None } else { Some(self.clone()) };
+        carrier.field(1, &mut known);
+        if let Some(known) = known {
+            *self = known;
+        }
+        carrier.within(2, self.text_mut());
     }
 }
 

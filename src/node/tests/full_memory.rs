@@ -116,7 +116,7 @@ fn released_clients_recognize_the_refusal() {
     let command = kv::parse_command("SET a b").unwrap();
     let ticket = cluster.request(cluster.leader(), |ticket| NodeInput::Submit { ticket, command });
     let ClientOutcome::NotApplied { reason } = &cluster.answers[&ticket] else { panic!("it should be refused") };
-    assert!(reason.wire_text().starts_with("out of disk space"));
+    assert_eq!(reason.code(), Some(RefusalCode::NoSpace));
     let received: FailureReason = codec::decode(&codec::encode(reason).unwrap()).unwrap();
     assert_eq!((received.code(), received.to_string()), (Some(RefusalCode::NoSpace), reason.to_string()));
 }

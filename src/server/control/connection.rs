@@ -27,7 +27,7 @@ use super::protocol::{
 };
 use super::tokens::{Claim, Holder, Tokens, proof, random_bytes};
 use super::traffic::Traffic;
-use super::{state_parts, validate, version10};
+use super::{state_parts, validate};
 use crate::model::node_view::ConnectFailure;
 use crate::model::operation::Access;
 use crate::model::provenance::Provenance;
@@ -95,6 +95,8 @@ pub(super) struct ConnectionTask {
     cluster: Option<u128>,
     /// What its nodes at this address have said about it.
     provenance: Provenance,
+    /// The version of the protocol on the latest connection.
+    version: u16,
     /// Whether another cluster answers now.
     is_foreign: bool,
     /// The level of detail to subscribe to.
@@ -183,6 +185,7 @@ impl ConnectionTask {
             access: spec.access,
             cluster: None,
             provenance: Provenance::default(),
+            version: VERSIONS.1,
             is_foreign: false,
             spec,
             detail,
@@ -386,7 +389,10 @@ impl ConnectionTask {
             Challenge::Prove { version, .. } if version < VERSIONS.0 || version > VERSIONS.1 => {
                 return Err(ConnectError::refused(Rejection::Version.to_string()));
             }
-            Challenge::Prove { nonce, proof_wanted, .. } => (nonce, proof_wanted),
+            Challenge::Prove { version, nonce, proof_wanted } => {
+                self.version = version;
+                (nonce, proof_wanted)
+            }
             Challenge::Refused(refusal) => return Err(self.refused(refusal)),
         };
         let claim = Claim { console_nonce: nonce, node_nonce, session: *session, access: self.access };
@@ -483,7 +489,7 @@ impl ConnectionTask {
                         _ => None,
                     };
                     // Do not wake the watchers of the `NodeSnapshot` for every reply in a burst.
-                    let is_reply = matches!(message, FromNode::Reply { .. });
+                    let is_reply = matches!(message, FromNode::Reply { .. } | FromNode::WithFacts(_));
                     let should_publish = !is_reply || received_at - published_at >= SNAPSHOT_INTERVAL;
                     let resubscribe = self.handle_message(message, &mut subscription)?;
                     if should_publish {
@@ -611,6 +617,7 @@ impl ConnectionTask {
             return Ok(());
         }
         let ask = FromConsole::Request { id: number, if_unchanged: *if_unchanged, request: request.clone() };
+        let ask = ask.for_wire(self.version);
         pending.sent_to = Some(incarnation);
         pending.attempts += 1;
         match output.feed(&ask).await {
@@ -631,7 +638,8 @@ impl ConnectionTask {
     /// Handles a message from the node. Returns true if the client must resubscribe to get a full
     /// state.
     fn handle_message(&mut self, message: FromNode, subscription: &mut Subscription) -> Result<bool, ConnectError> {
-        match message {
+        let unreadable = |error| ConnectError::lost(format!("it sent a message that cannot be read: {error}"));
+        match message.received(self.version).map_err(unreadable)? {
             FromNode::State { number, mut state, parts } => {
                 if state_parts::apply(&mut state, &parts).is_err() {
                     return Ok(subscription.should_resubscribe());
@@ -648,13 +656,11 @@ impl ConnectionTask {
                 self.publish(subscription)?;
             }
             FromNode::Event(mut event) => {
-                version10::read_event(&mut event);
                 validate::event(&mut event);
                 self.emit(NodeEvent::Event(event), 1);
             }
             FromNode::Missed { count } => self.emit(NodeEvent::Missed(count), count),
             FromNode::Reply { id, mut reply } => {
-                version10::read_reply(&mut reply);
                 validate::reply(&mut reply);
                 if let Some(pending) = self.pending.remove(&id) {
                     let _ = pending.outgoing.reply_tx.send(Ok(reply));
@@ -662,7 +668,7 @@ impl ConnectionTask {
             }
             FromNode::Provenance10(provenance) => self.replace_provenance(provenance.into()),
             FromNode::Provenance(provenance) => self.replace_provenance(provenance),
-            FromNode::Alive { .. } | FromNode::Unused => {}
+            FromNode::Alive { .. } | FromNode::Unused | FromNode::WithFacts(_) => {}
         }
         Ok(false)
     }
@@ -670,7 +676,7 @@ impl ConnectionTask {
     fn publish(&self, subscription: &Subscription) -> Result<(), ConnectError> {
         let Some((_, state)) = &subscription.last else { return Ok(()) };
         let mut state = state.clone();
-        version10::read_state(&mut state);
+        state.restore_facts(self.version);
         validate::node_state(&mut state)?;
         self.snapshot.send_modify(|snapshot| snapshot.node_state = Some(Arc::from(state)));
         if self.is_client() {

@@ -13,9 +13,9 @@
 //! Version 10 has only the predecessor in place of the last two. Two nodes are of different clusters
 //! if their store ids differ and none is shared.
 //!
-//! The reason for a failed request travels as text. Some sentences are part of the protocol,
-//! because clients decide from them whether to retry; `model/client_outcome.rs` lists and decodes
-//! them. The same holds for two phrases in a node's reason for halting (`model/native_report.rs`).
+//! From version 11 on, any message and any state can have *facts*, which are optional (`wire.rs`).
+//! A new one needs no new version. The reason for a failed request is such a fact, beside its text.
+//! Version 10 has only the texts, and `version10.rs` writes and reads those that its clients act on.
 //!
 //! # State and events
 //!
@@ -88,3 +88,4 @@ pub mod tokens;
 mod traffic;
 pub mod validate;
 mod version10;
+mod wire;

@@ -29,6 +29,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+pub use super::wire::WithFacts;
 use crate::model::cluster_view::LinkState;
 use crate::model::event::ClusterEvent;
 pub use crate::model::exchange::{BackupPart, ControlReply, Fault, FaultView, Member, Precondition, SubscriptionLevel};
@@ -202,7 +203,7 @@ impl Admission {
     pub(crate) fn welcome(version: u16, welcome: Welcome) -> Self {
         let provenance = welcome.provenance.clone();
         match version {
-            10 => Self::Welcome10(Box::new(welcome), provenance.into()),
+            super::version10::VERSION => Self::Welcome10(Box::new(welcome), provenance.into()),
             _ => Self::Welcome(Box::new(welcome), provenance),
         }
     }
@@ -246,6 +247,8 @@ pub enum FromConsole {
         /// A number that the node sends back. Its highest bit says that the console is receiving a backlog.
         echo: u64,
     },
+    /// One of the other messages, with its facts.
+    WithFacts(WithFacts),
 }
 
 /// An alarm without its kind, which is in [`NodeState::alarm_kinds`].
@@ -309,6 +312,9 @@ pub struct NodeState {
     /// A few keys of the state machine, if the node reports `tail`. They are sent separately too.
     #[serde(skip)]
     pub data: Option<crate::model::DataSample>,
+    /// The facts of the other fields. They are sent separately too, from version 11 on.
+    #[serde(skip)]
+    pub facts: Facts,
 }
 
 impl NodeState {
@@ -373,12 +379,14 @@ pub enum FromNode {
     Provenance10(Provenance10),
     /// Replaces [`Welcome::provenance`]. It precedes the next state.
     Provenance(Provenance),
+    /// One of the other messages, with its facts.
+    WithFacts(WithFacts),
 }
 
 impl FromNode {
     pub(crate) fn provenance(version: u16, provenance: Provenance) -> Self {
         match version {
-            10 => Self::Provenance10(provenance.into()),
+            super::version10::VERSION => Self::Provenance10(provenance.into()),
             _ => Self::Provenance(provenance),
         }
     }

@@ -1,7 +1,8 @@
 //! Delta encoding of a node's state, so that only changes are sent to consoles.
 //!
 //! A [`NodeState`] is split into `PARTS` parts, each holding a few fields that change together.
-//! Part numbers and field order belong to the protocol: a new field needs a new part and a new version.
+//! Part numbers and field order belong to the protocol: a new part needs a new version. So a new field
+//! travels as a fact instead, in the last part.
 //!
 //! Applying `changes(a, b)` to `a` yields `b`. An unknown or undecodable part is an error, after
 //! which the console resubscribes.
@@ -13,6 +14,9 @@ use crate::util::codec::{self, CodecError};
 
 /// Parts with this number or higher are left out of the encoding of `NodeState`, and sent beside it.
 pub(crate) const FIRST_EXTENSION_PART: u8 = 21;
+
+/// The part that holds `NodeState::facts`.
+pub(super) const FACTS_PART: u8 = 28;
 
 /// An error from applying a state delta. The state must be discarded afterwards.
 #[derive(Debug, thiserror::Error)]
@@ -104,6 +108,7 @@ parts! {
         25: delays;
         26: data;
         27: sent;
+        28: facts;
     }
     own {
         7: status.id, status.epoch, status.role, status.hard_state, status.leader, status.votes, status.refusals,

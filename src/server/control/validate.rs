@@ -10,7 +10,7 @@ use crate::model::event::{ClusterEvent, ClusterEventKind};
 use crate::model::native_report::{NativeReport, RunState};
 use crate::model::provenance::Provenance;
 use crate::model::{LogEntry, PolledChange};
-use crate::node::{ClientOutcome, FailureReason};
+use crate::node::FailureReason;
 use crate::raft::EventKind;
 use crate::util::text::{Untrusted, is_safe};
 
@@ -165,24 +165,12 @@ pub(crate) fn reply(reply: &mut ControlReply) {
     match reply {
         ControlReply::Done(text) => sanitize_message(text),
         ControlReply::Refused { message, .. } => message.clean_with(sanitize_message),
-        ControlReply::Client(
-            ClientOutcome::NotApplied { reason }
-            | ClientOutcome::Unknown { reason }
-            | ClientOutcome::ReadFailed { reason },
-        ) => {
-            if let FailureReason::Other(message) | FailureReason::Coded(_, message) = reason {
+        ControlReply::Client(outcome) => {
+            if let Some(message) = outcome.reason_mut().and_then(FailureReason::text_mut) {
                 message.clean_with(sanitize_message);
             }
         }
-        ControlReply::Client(
-            ClientOutcome::Applied { .. }
-            | ClientOutcome::Value { .. }
-            | ClientOutcome::NotLeader { .. }
-            | ClientOutcome::Busy { .. }
-            | ClientOutcome::SessionExpired,
-        )
-        | ControlReply::Reported
-        | ControlReply::Backup(BackupPart::Piece(_) | BackupPart::End { .. }) => {}
+        ControlReply::Reported | ControlReply::Backup(BackupPart::Piece(_) | BackupPart::End { .. }) => {}
         ControlReply::Backup(BackupPart::Begun { summary, .. }) => sanitize(summary, NAME_CELLS),
         ControlReply::Journal(part) => {
             part.entries.truncate(ENTRIES_MAX);

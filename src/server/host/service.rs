@@ -43,6 +43,7 @@ use crate::transport::faults::Rules;
 use crate::transport::net::BoxFuture;
 use crate::transport::renewal::Renewal;
 use crate::transport::tcp::{PeerView, Peers};
+use crate::util::facts::Facts;
 use crate::util::mutants::mutant;
 use crate::util::sync::lock;
 use crate::util::text::absolute_shell_path;
@@ -607,6 +608,7 @@ impl NodeService for HostedNode {
         let problems =
             self.local_alarms().chain(resource_alarms).chain(network.map_or_default(|network| network.problems()));
         let mut state = NodeState {
+            facts: Facts::default(),
             id: self.spec.id,
             run_state,
             own,

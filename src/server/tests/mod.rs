@@ -11,3 +11,4 @@ mod readers;
 mod slow_links;
 mod state_parts;
 mod timed_crashes;
+mod wire;

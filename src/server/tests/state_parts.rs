@@ -113,6 +113,7 @@ fn random_state(seed: u64) -> NodeState {
     let own = report(&mut few);
     let links = Links::Of(NodeId(few()));
     NodeState {
+        facts: Facts::default(),
         data_bytes: None,
         delays: None,
         alarm_kinds: (0..few()).map(|_| (text(few()).into(), NodeId(2))).collect(),

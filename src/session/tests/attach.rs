@@ -11,7 +11,8 @@ use crate::model::{
 };
 use crate::raft::{Index, NodeId, Role, Term};
 use crate::server::control::protocol::{
-    Challenge, ControlReply, ControlRequest, FromConsole, FromNode, Member, Rejection, SubscriptionLevel, Welcome,
+    Challenge, ControlReply, ControlRequest, FromConsole, FromNode, Member, Rejection, SubscriptionLevel, VERSIONS,
+    Welcome,
 };
 use crate::session::Session;
 use crate::support::scripted::{ConsoleConnection, ScriptedNode, sample_state, welcome};
@@ -67,7 +68,9 @@ async fn answer(
     state.own = Some(report);
     state.members = members;
     while let Ok(Some(message)) = connection.reader.next::<FromConsole>().await {
+        let message = message.received(VERSIONS.1).unwrap();
         let response = match &message {
+            FromConsole::WithFacts(_) => panic!("a message was wrapped twice"),
             FromConsole::Follow(_) => FromNode::State { number: 1, state: Box::new(state.clone()), parts: Vec::new() },
             FromConsole::Alive { echo } => FromNode::Alive { echo: *echo },
             FromConsole::Request { id, request, .. } => FromNode::Reply { id: *id, reply: reply(request) },

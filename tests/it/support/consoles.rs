@@ -28,6 +28,7 @@ use raft_tui::server::control::tokens::{Claim, Holder, Token, Tokens, proof, ran
 use raft_tui::transport::faults::Rules;
 use raft_tui::transport::frame::{FrameError, FrameReader, FrameWriter, frames};
 use raft_tui::transport::net::{BoxFuture, Listener, Wire};
+use raft_tui::util::facts::Facts;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{Notify, mpsc};
 
@@ -48,6 +49,8 @@ pub struct FakeNode {
     /// If set, each command and each check before a timed crash waits for the test to signal this `Notify`.
     pub gate: Option<Arc<Notify>>,
     pub state_count: AtomicU64,
+    /// If set, the node reports this state.
+    pub state: Mutex<Option<NodeState>>,
     pub reads: AtomicU64,
     /// Why the node would not come back after a timed crash.
     pub obstacle: Option<raft_tui::model::Refused>,
@@ -76,6 +79,7 @@ impl Default for FakeNode {
             crashes: AtomicU64::new(0),
             gate: None,
             state_count: AtomicU64::new(0),
+            state: Mutex::default(),
             reads: AtomicU64::new(0),
             obstacle: None,
             reports_leading: false,
@@ -107,12 +111,16 @@ impl NodeService for FakeNode {
     }
 
     fn node_state(&self) -> NodeState {
+        if let Some(state) = lock(&self.state).clone() {
+            return state;
+        }
         let number = self.state_count.fetch_add(1, Ordering::Relaxed);
         let mut own = views::report(3);
         if self.reports_leading {
             own.status.role = Role::Leader;
         }
         NodeState {
+            facts: Facts::default(),
             data_bytes: None,
             delays: None,
             alarm_kinds: Vec::new(),
@@ -396,6 +404,7 @@ pub struct Console {
     pub received: Vec<FromNode>,
     pub state: Option<NodeState>,
     pub id: u64,
+    version: u16,
 }
 
 impl Console {
@@ -417,8 +426,8 @@ impl Console {
         let (mut reader, mut writer) = frames(wire, HELLO_BYTES_MAX);
         reader.set_max_bytes(FRAME_BYTES_MAX);
         writer.send(&Hello { magic: MAGIC, versions, access, name, session, nonce }).await?;
-        let node_nonce = match reader.next::<Challenge>().await?.ok_or(LoginError::Closed)? {
-            Challenge::Prove { nonce, .. } => nonce,
+        let (node_nonce, version) = match reader.next::<Challenge>().await?.ok_or(LoginError::Closed)? {
+            Challenge::Prove { nonce, version, .. } => (nonce, version),
             Challenge::Refused(rejection) => return Err(LoginError::Rejected(rejection)),
         };
         let hmac = prove(&Claim { console_nonce: nonce, node_nonce, session, access });
@@ -427,9 +436,16 @@ impl Console {
         writer.set_max_bytes(FRAME_BYTES_MAX);
         match reader.next::<Admission>().await?.ok_or(LoginError::Closed)? {
             Admission::Unused => panic!("no node sends this"),
-            Admission::Welcome(welcome, _) | Admission::Welcome10(welcome, _) => {
-                Ok(Self { reader, writer, welcome: *welcome, proof: hmac, received: Vec::new(), state: None, id: 0 })
-            }
+            Admission::Welcome(welcome, _) | Admission::Welcome10(welcome, _) => Ok(Self {
+                reader,
+                writer,
+                welcome: *welcome,
+                proof: hmac,
+                received: Vec::new(),
+                state: None,
+                id: 0,
+                version,
+            }),
             Admission::Refused(rejection) => Err(LoginError::Rejected(rejection)),
         }
     }
@@ -443,7 +459,7 @@ impl Console {
         let next = tokio::time::timeout(TIMEOUT, self.reader.next::<FromNode>())
             .await
             .expect("the node should send a message in time");
-        let message = next.ok().flatten()?;
+        let message = next.ok().flatten()?.received(self.version).expect("the message should be readable");
         match &message {
             FromNode::State { state, parts, .. } => {
                 let mut whole = (**state).clone();
@@ -490,7 +506,9 @@ impl Console {
             self.receive().await.expect("the connection should stay open"),
             FromNode::State { .. } | FromNode::Change { .. }
         ) {}
-        self.state.clone().expect("a state should have arrived")
+        let mut state = self.state.clone().expect("a state should have arrived");
+        state.restore_facts(self.version);
+        state
     }
 }
 

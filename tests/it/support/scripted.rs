@@ -13,6 +13,7 @@ use raft_tui::raft::{Epoch, NodeId};
 use raft_tui::server::control::client::{Connection, ConnectionSpec, NodeSnapshot};
 use raft_tui::transport::frame::{FrameReader, FrameWriter, frames};
 use raft_tui::transport::net::{Listener, Net as _, Tcp};
+use raft_tui::util::facts::Facts;
 
 use super::views;
 use super::wait::with_timeout;
@@ -96,6 +97,7 @@ pub fn sample_state(epoch: u64, now_us: u64) -> NodeState {
     let mut own = views::report(1);
     own.status.epoch = Epoch(epoch);
     NodeState {
+        facts: Facts::default(),
         data_bytes: None,
         delays: None,
         alarm_kinds: Vec::new(),
@@ -133,7 +135,7 @@ impl ConsoleConnection {
     }
 
     pub async fn send(&mut self, message: FromNode) {
-        self.writer.send(&message).await.expect("the message should be sent");
+        self.writer.send(&message.for_wire(VERSIONS.1)).await.expect("the message should be sent");
     }
 
     /// Returns the console's next message. Pings and journal requests are answered automatically
@@ -143,6 +145,7 @@ impl ConsoleConnection {
             match with_timeout(self.reader.next())
                 .await
                 .expect("the frame should be valid")
+                .map(|message: FromConsole| message.received(VERSIONS.1).unwrap())
                 .expect("the connection should stay open")
             {
                 FromConsole::Alive { echo } => self.send(FromNode::Alive { echo }).await,

@@ -25,10 +25,10 @@ use crate::model::FailureReason;
 use crate::model::event::ClusterEvent;
 use crate::model::provenance::Provenance;
 use crate::node::ClientOutcome;
-use crate::server::control::pings;
 use crate::server::control::protocol::{ControlReply, FromConsole, FromNode, NodeState, SubscriptionLevel};
-use crate::server::control::state_parts::{FIRST_EXTENSION_PART, PARTS, changes};
+use crate::server::control::state_parts::{FACTS_PART, FIRST_EXTENSION_PART, PARTS, changes};
 use crate::server::control::traffic::Traffic;
+use crate::server::control::{pings, version10};
 use crate::transport::frame::{FrameError, FrameReader, FrameWriter};
 
 /// A console that reads nothing for this long is disconnected.
@@ -104,6 +104,8 @@ async fn read_loop(
         let began = Instant::now();
         match message {
             FromConsole::Follow(detail) => outbox.follow(detail),
+            // The inbox has unwrapped the message, so this one was wrapped twice.
+            FromConsole::WithFacts(_) => return,
             FromConsole::Alive { echo } => outbox.send(FromNode::Alive { echo }),
             // Too many requests are in flight, so reject this one without starting it. The
             // reply is not cached, so a retry with the same ID can still run.
@@ -199,7 +201,7 @@ async fn write_loop(
                                     subscription.send_state(state, &mut writer).await?;
                                     subscription.send_events(None, &mut writer).await?;
                                 }
-                                write_message(&mut writer, message).await?;
+                                write_message(&mut writer, message, peer.version).await?;
                                 if writer.is_full() {
                                     flush(&mut writer, &mut unwritten).await?;
                                 }
@@ -286,22 +288,25 @@ async fn next_event(listener: Option<&mut Listener>, at: Instant) -> ReceivedEve
 }
 
 /// Buffers a message for writing. A reply that does not fit in a frame is replaced by an error.
-async fn write_message(writer: &mut FrameWriter, message: FromNode) -> Result<(), FrameError> {
+async fn write_message(writer: &mut FrameWriter, message: FromNode, version: u16) -> Result<(), FrameError> {
     if matches!(message, FromNode::Alive { .. }) {
         writer.shrink();
     }
-    match (writer.feed(&message).await, message) {
-        (Err(FrameError::TooLong { .. }), FromNode::Reply { id, reply }) => {
-            let reply = match reply {
-                ControlReply::Client(ClientOutcome::Value { .. }) => {
-                    ControlReply::Client(ClientOutcome::ReadFailed { reason: FailureReason::ValueTooLarge })
-                }
-                _ => ControlReply::Client(ClientOutcome::Unknown { reason: FailureReason::ReplyTooLarge }),
-            };
-            writer.feed(&FromNode::Reply { id, reply }).await
-        }
-        (result, _) => result,
+    let FromNode::Reply { id, reply } = &message else { return writer.feed(&message.for_wire(version)).await };
+
+    let id = *id;
+    let is_read = matches!(reply, ControlReply::Client(ClientOutcome::Value { .. }));
+    let written = writer.feed(&message.for_wire(version)).await;
+    if !matches!(written, Err(FrameError::TooLong { .. })) {
+        return written;
     }
+
+    let outcome = if is_read {
+        ClientOutcome::ReadFailed { reason: FailureReason::ValueTooLarge }
+    } else {
+        ClientOutcome::Unknown { reason: FailureReason::ReplyTooLarge }
+    };
+    writer.feed(&FromNode::Reply { id, reply: outcome.into() }.for_wire(version)).await
 }
 
 impl Subscription {
@@ -327,7 +332,12 @@ impl Subscription {
 
     /// Sends the newest state: in full the first time, and as a delta afterwards.
     async fn send_state(&mut self, server: &ServerState, writer: &mut FrameWriter) -> Result<(), FrameError> {
-        let state = server.node_state();
+        let is_version_10 = self.version == version10::VERSION;
+        let mut state = server.node_state();
+        if is_version_10 {
+            state = Arc::new(version10::write_state(&state));
+        }
+
         if self.routing.is_some() {
             // This state may be newer than the one that was watched. If the node then changed back,
             // the client would never learn of it.
@@ -339,6 +349,11 @@ impl Subscription {
             self.provenance = provenance;
         }
         let mut parts = changes(self.last.as_deref(), &state)?;
+        let is_whole = parts.len() == usize::from(PARTS);
+        if is_version_10 {
+            parts.retain(|(part, _)| *part != FACTS_PART);
+        }
+
         // Schedule from now, so that a slow console gets one update instead of a backlog.
         self.next = self.interval.map(|interval| Instant::now() + interval);
         if parts.is_empty() {
@@ -346,7 +361,7 @@ impl Subscription {
         }
         self.number += 1;
         let number = self.number;
-        let message = if parts.len() == usize::from(PARTS) {
+        let message = if is_whole {
             parts.retain(|(part, _)| *part >= FIRST_EXTENSION_PART);
             FromNode::State { number, state: Box::new((*state).clone()), parts }
         } else {
@@ -366,7 +381,7 @@ impl Subscription {
             };
             match received {
                 Ok(event) if self.listener.as_ref().is_some_and(|listener| !listener.wants(&event)) => {}
-                Ok(event) => writer.feed(&FromNode::Event((*event).clone())).await?,
+                Ok(event) => writer.feed(&FromNode::Event((*event).clone()).for_wire(self.version)).await?,
                 Err(RecvError::Lagged(count)) => writer.feed(&FromNode::Missed { count }).await?,
                 Err(RecvError::Closed) => self.listener = None,
             }

@@ -98,6 +98,7 @@ impl<'a> Inbox<'a> {
                         tracing::debug!(from = %self.peer.address, %error, "a console sent a malformed message");
                         None
                     })?;
+                    let message = message.received(self.peer.version).ok()?;
                     if let Some(message) = self.accept(message, self.reader.bytes() - bytes_before, has_capacity) {
                         return Some(message);
                     }

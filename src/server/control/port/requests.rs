@@ -160,7 +160,7 @@ fn size(reply: &ControlReply) -> usize {
             ClientOutcome::Applied { reply, .. } | ClientOutcome::Value { reply, .. } => reply.len(),
             ClientOutcome::NotApplied { reason }
             | ClientOutcome::Unknown { reason }
-            | ClientOutcome::ReadFailed { reason } => reason.wire_text().len(),
+            | ClientOutcome::ReadFailed { reason } => reason.message().len(),
             ClientOutcome::NotLeader { .. } | ClientOutcome::Busy { .. } | ClientOutcome::SessionExpired => 0,
         },
         // These replies are never cached, so their size does not matter.

@@ -291,6 +291,7 @@ impl ServerState {
         state.consoles = inner.capacity.consoles() as u32;
 
         state.console_bytes = self.console_bytes.load(Ordering::Relaxed);
+        state.save_facts();
         let state = Arc::new(state);
         inner.cached_state = Some((Instant::now(), reported_at, Arc::clone(&state)));
         state

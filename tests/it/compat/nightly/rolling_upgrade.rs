@@ -1,13 +1,16 @@
 //! A cluster of the last release is upgraded node by node while clients write, and taken back. `tests/upgrade.sh`
 //! builds that release and runs this test.
 
-use std::path::PathBuf;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 use serde_json::Value;
 
-use crate::support::nodes::{Nodes, PROGRAM};
+use crate::support::command::{clean_command, finish};
+use crate::support::nodes::{FAILOVER, Nodes, PROGRAM};
 use crate::support::wait::{TIMEOUT, until};
 
 const CLIENTS: usize = 16;
@@ -94,4 +97,61 @@ fn rolling_upgrade_under_load_applies_every_write_once() {
         upgraded.expect("the upgrade should succeed");
     });
     println!("{} writes were acknowledged, and each was applied exactly once", acknowledged.load(Ordering::SeqCst));
+}
+
+/// Returns a subcommand of `program` that connects to the nodes.
+fn connected(program: &Path, nodes: &Nodes, arguments: &[&str]) -> Command {
+    let mut command = clean_command(program);
+    command.args(arguments).args(["--endpoints", &nodes.endpoints(), "--token-file"]).arg(nodes.path("tokens"));
+    command
+}
+
+/// A drill holds only if it can prove its fault, for which it needs the kinds of faults and halts.
+fn check_console(console: &Path, nodes: &Nodes) {
+    let drills = ["drill", "run", "--yes", "kill-leader", "full-disk", "isolate-leader"];
+    let output = finish(&mut connected(console, nodes, &drills));
+    assert!(output.code == 0 && output.contains_all(&["3 held"]), "{output:?}");
+}
+
+/// Stops each node in turn while a client increments a counter, which needs the right retries.
+fn check_client(program: &Path, nodes: &mut Nodes) {
+    let mut command = connected(program, nodes, &["client", "--timeout", "30s"]);
+    let mut client = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut requests = client.stdin.take().unwrap();
+    let mut replies = BufReader::new(client.stdout.take().unwrap()).lines();
+
+    let mut counts = Vec::new();
+    for id in nodes.ids() {
+        for op in 0..200 {
+            writeln!(requests, r#"{{"op":{op},"f":"incr","k":"counter","a":1}}"#).unwrap();
+        }
+        assert!(nodes.terminate(id).success());
+
+        for line in replies.by_ref().take(200) {
+            let reply: Value = serde_json::from_str(&line.unwrap()).unwrap();
+            counts.push(reply["r"].as_u64().unwrap_or_else(|| panic!("{reply}")));
+        }
+        nodes.restart(id);
+        until("all nodes are in sync", || versions_in_sync(nodes).len() == 3);
+    }
+
+    drop(requests);
+    assert!(client.wait().unwrap().success());
+    counts.sort_unstable();
+    assert_eq!(counts, Vec::from_iter(1..=600));
+}
+
+#[test]
+#[ignore = "needs the binary of an earlier release: run tests/upgrade.sh"]
+fn consoles_and_clients_of_either_release_work_with_nodes_of_the_other() {
+    let (earlier, current) = (earlier_program(), PathBuf::from(PROGRAM));
+    for (of_nodes, of_user) in [(&current, &earlier), (&earlier, &current)] {
+        let mut nodes = Nodes::prepare(3, FAILOVER);
+        nodes.use_program(of_nodes);
+        nodes.start_all();
+        until("all nodes are in sync", || versions_in_sync(&nodes).len() == 3);
+
+        check_console(of_user, &nodes);
+        check_client(of_user, &mut nodes);
+    }
 }
