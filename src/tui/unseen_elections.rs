@@ -19,8 +19,10 @@ pub(super) struct UnseenElections {
     before_loss: Option<Leadership>,
     /// The last election that an event announced, and its time.
     announced: Option<(Leadership, ClusterTime)>,
-    /// The leader and the serial number of the last line that was added.
-    added: Option<(Leadership, u64)>,
+    /// The elections from before the session that the nodes' journals show.
+    in_journals: Vec<Leadership>,
+    /// The leader and the last line that was added.
+    added: Option<(Leadership, EventLine)>,
 }
 
 impl UnseenElections {
@@ -34,31 +36,48 @@ impl UnseenElections {
             let before_loss = if was_lost { self.current.or(self.before_loss) } else { None };
             *self = Self { before_loss, ..Self::default() };
         }
+
+        // The journals can arrive after the first view of the leader.
+        self.in_journals.extend(view.history.journals.events.iter().filter_map(|earlier| winner(&earlier.event)));
+        if let Some((_, line)) = self.added.take_if(|(led, _)| self.in_journals.contains(led)) {
+            remove(&line, events);
+        }
+
         let Some(led @ (node, term)) = view.known_leader() else { return };
         if self.current.is_some_and(|(old, old_term)| term.zip(old_term).map_or(old == node, |(new, old)| new <= old)) {
             return;
         }
         self.current = Some(led);
         let is_unchanged = term.is_some() && self.before_loss.take() == Some(led);
-        if is_unchanged || self.announced.is_some_and(|(won, at)| won == led && at.abs_diff(view.now) <= EVENT_DISTANCE)
-        {
+        let is_announced =
+            self.announced.is_some_and(|(won, at)| won == led && at.abs_diff(view.now) <= EVENT_DISTANCE);
+        if is_unchanged || is_announced || self.in_journals.contains(&led) {
             return;
         }
+
         let term = term.map_or_else(String::new, |term| format!(" in term {term}"));
         let text = format!("{node} is the leader{term} (election not seen)");
         let line = EventLine::remark(view.now, view.unix_time_at(view.now), text.clone(), Tone::Info);
-        self.added = Some((led, events.next_serial));
-        events.push(EventLine { node: Some(node), milestone: Some(text), ..line });
+        let line = EventLine { node: Some(node), milestone: Some(text), ..line };
+        self.added = Some((led, line.clone()));
+        events.push(line);
     }
 
     /// Removes the added line if the event of that election arrives after all.
     pub(super) fn record_event(&mut self, event: &ClusterEvent, events: &mut EventLog) {
         let Some(won) = winner(event) else { return };
         self.announced = Some((won, event.at));
-        if let Some((_, serial)) = self.added.take_if(|(led, _)| *led == won) {
-            events.lines.retain(|line| line.serial != serial || line.at.abs_diff(event.at) > EVENT_DISTANCE);
+        if let Some((_, line)) = self.added.take_if(|(led, _)| *led == won)
+            && line.at.abs_diff(event.at) <= EVENT_DISTANCE
+        {
+            remove(&line, events);
         }
     }
+}
+
+/// Serial numbers do not identify a line for long, because the lines of journals renumber the others.
+fn remove(added: &EventLine, events: &mut EventLog) {
+    events.lines.retain(|line| line.at != added.at || line.text != added.text);
 }
 
 fn winner(event: &ClusterEvent) -> Option<Leadership> {

@@ -134,7 +134,9 @@ fn write_event(line: &EventLine, output: Output, is_dated: bool, out: &mut dyn W
     if output == Output::Table {
         let times = if line.count > 1 { format!(" ({} similar events)", line.count) } else { String::new() };
         let form = LineFormat::text_for_locale();
-        return writeln!(out, "{} {}{times}", at.unwrap_or_else(|| clock(line.at)), form.transliterate(&line.text));
+        let sign = if line.is_from_journal { "-" } else { "" };
+        let at = at.unwrap_or_else(|| format!("{sign}{}", clock(line.at)));
+        return writeln!(out, "{at} {}{times}", form.transliterate(&line.text));
     }
     let at_us = (!line.is_from_journal).then_some(line.at.as_micros());
     let mut event = serde_json::json!({"version": VERSION, "at_us": at_us, "text": line.text, "count": line.count});
@@ -161,7 +163,11 @@ fn write_directory(path: &Path, output: Output, out: &mut dyn Write) -> anyhow::
             unix_time: line.unix_time.or_else(|| first.unix_time_at(line.at)),
             ..line.clone()
         };
-        let mut lines = replay.events().lines.iter().map(dated).peekable();
+
+        // Each run of the recorder reads the nodes' journals, which repeat what earlier runs have seen.
+        let listed_until = previous.map(|(_, unix_time)| unix_time);
+        let is_new = |line: &EventLine| !line.is_from_journal || line.unix_time > listed_until;
+        let mut lines = replay.events().lines.iter().map(dated).filter(is_new).peekable();
         for &(_, unix_time) in replay.view_times().iter().filter(|(_, unix_time)| *unix_time > UnixTime::ZERO) {
             if let Some((previous_run, from)) = previous.replace((run, unix_time))
                 && (previous_run != run || unix_time.since(from) > Duration::from_millis(GAP_MS))

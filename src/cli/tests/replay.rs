@@ -9,8 +9,11 @@ use crate::cli::commands::Output;
 use crate::cli::commands::status::write_status;
 use crate::cli::moment::parse_position;
 use crate::model::grammar::Grammar;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting, Pace, PolledChange, RunState};
-use crate::raft::{Index, NodeId, Term};
+use crate::model::{
+    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Hosting, JournalHistory, Pace,
+    PolledChange, RunState,
+};
+use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term};
 use crate::recording::directory::DirectoryWriter;
 use crate::recording::file::Loading;
 use crate::recording::{Record, Recording, SessionRecorder, TimedRecord};
@@ -193,4 +196,53 @@ fn directory_listing_marks_gaps_and_states_each_leader_once() {
         "20.000Z n3 is the leader in term 6 (election not seen)",
     ];
     assert_eq!(listing.lines().collect::<Vec<_>>(), expected);
+}
+
+/// Records a run that attaches at `second` to a cluster that n3 leads. Its journal arrives with the
+/// second view, and has an election at each of the `elections`, the last of them in term 2.
+fn run_with_journal(second: u64, elections: &[u64]) -> SessionRecorder {
+    let began = UnixTime::from_micros(second * 1_000_000);
+    let mut view = ClusterView { now: ClusterTime::ZERO, unix_time: began, pace: Pace::REAL, ..views::healthy(3) };
+    view.session.hosting = Hosting::Attached;
+    view.nodes.iter_mut().for_each(|node| node.term = Some(Term(2)));
+    let mut recorder = SessionRecorder::new(usize::MAX);
+    recorder.record(0, Record::View(Box::new(view.clone())));
+
+    let mut journals = JournalHistory { known: vec![NodeId(3)], ..JournalHistory::default() };
+    for (term, at) in (3 - elections.len() as u64..).zip(elections) {
+        let event = Event { term: Term(term), cause: Cause::Tick, kind: EventKind::BecameLeader };
+        let event =
+            ClusterEvent { number: 0, at: ClusterTime::ZERO, kind: ClusterEventKind::Node { node: NodeId(3), event } };
+        let unix_time = UnixTime::from_micros(at * 1_000_000);
+        journals.events.push(EarlierEvent { before_start: began.since(unix_time), unix_time, is_last: false, event });
+    }
+    view.version += 1;
+    view.history = ClusterHistory { journals: journals.into(), ..ClusterHistory::default() }.into();
+    recorder.record(1, Record::View(Box::new(view)));
+    recorder
+}
+
+/// Returns each line up to its first colon after the time.
+fn listed(path: &Path) -> Vec<String> {
+    let listing = run(&["replay", path.to_str().unwrap(), "--plain"]).replace("1970-01-01T00:00:", "");
+    listing.lines().map(|line| line.split(": ").next().unwrap().to_owned()).collect()
+}
+
+#[test]
+fn event_from_a_journal_is_listed_once_and_before_the_session() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("session.rtd");
+    run_with_journal(10, &[4]).recording().save(&file).unwrap();
+    assert_eq!(listed(&file), ["-00:06.000 n3 leads term 2"]);
+
+    let runs = directory.path().join("runs");
+    let mut writer = DirectoryWriter::open(&runs, 1 << 20).unwrap();
+    for (second, elections) in [(10, &[4][..]), (30, &[4, 20])] {
+        writer.begin_run();
+        for block in run_with_journal(second, elections).take_blocks() {
+            writer.append(&block, second * 1_000).unwrap();
+        }
+    }
+    let gap = "10.000Z nothing was recorded until 30.000Z (20s)";
+    assert_eq!(listed(&runs), ["04.000Z n3 leads term 2", gap, "20.000Z n3 leads term 2"]);
 }
