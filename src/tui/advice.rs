@@ -22,3 +22,29 @@ pub(crate) fn for_dashboard(state: &State, message: &Message) -> String {
 fn shows_journals(state: &State) -> bool {
     !state.view.is_polled() && state.view.session.hosting != Hosting::InProcess
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{ClusterView, SessionView, Setting, message};
+    use crate::raft::NodeId;
+    use crate::support::screen::Screen;
+    use crate::support::views;
+
+    #[test]
+    fn keys_are_named_only_where_they_help() {
+        let logs = |member| Advice::Logs { servers: "n2".into(), member };
+        let message =
+            message![logs(Some(NodeId(2))), "; ", logs(None), "; ", Advice::AskWhy, "; ", Setting::Nodes(None)];
+        for (hosting, expected) in [
+            (Hosting::InProcess, "what n2 logged; what n2 logged; press w; --nodes"),
+            (
+                Hosting::Attached,
+                "what n2 logged (press 2 then Enter); what n2 logged (press Enter on a member); press w; --nodes",
+            ),
+        ] {
+            let view = ClusterView { session: SessionView { hosting, ..SessionView::default() }, ..views::healthy(3) };
+            assert_eq!(for_dashboard(&Screen::new(80, 24, view).state, &message), expected);
+        }
+    }
+}

@@ -4,6 +4,7 @@ use raft_tui::machine::kv::{KvCommand, KvQuery, KvReply};
 use raft_tui::raft::{Configuration, MemberChange, NodeId};
 use raft_tui::{Client, Cluster, NodeError, NotificationKind, OperationError, Server, SubmitError};
 
+use crate::support::nodes::write_secret;
 use crate::support::ports::free_ports;
 use crate::support::second_machine::Ledger;
 use crate::support::wait::TIMEOUT;
@@ -119,6 +120,37 @@ async fn invalid_settings_are_refused_with_builder_method_hints() {
     assert_refused(server().peers([(1, "127.0.0.1")]).start().await.err(), "HOST:PORT");
     assert_refused(server().peers([(1, "0.0.0.0:1")]).start().await.err(), "tls() and token_file()");
     assert!(Client::connect(["127.0.0.1:1"]).await.is_err());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn errors_name_methods_and_leave_paths_and_shell_commands_alone() {
+    let root = tempfile::tempdir().unwrap();
+    let path = |name: &str| root.path().join(name);
+    let [peer, control] = [0, 1].map(|_| format!("127.0.0.1:{}", free_ports(1)[0]));
+    let server = |dir: &str| Server::builder().id(1).peers([(1, &peer)]).control(&control).data_dir(path(dir));
+    let assert_says = |error: &dyn std::error::Error, expected: &str| {
+        assert!(error.to_string().contains(expected), "no `{expected}` in: {error}");
+    };
+
+    std::fs::write(path("a --file"), "").unwrap();
+    let error = server("a --file").bootstrap(true).start().await.err().unwrap();
+    assert_says(&error, "a --file is not a directory: choose another data_dir()");
+    assert_says(
+        &server("empty").start().await.err().unwrap(),
+        "call replace(). Only for a new cluster, pass bootstrap()",
+    );
+
+    write_secret(&path("tokens"), &format!("operator ann {}\n", "ab".repeat(32)));
+    write_secret(&path("other-tokens"), &format!("operator ann {}\n", "cd".repeat(32)));
+    let running = server("n1").bootstrap(true).token_file(path("tokens")).start().await.unwrap();
+    assert_says(&server("n2").bootstrap(true).start().await.err().unwrap(), "choose a free port with control()");
+    assert_says(&Client::connect([&control]).await.unwrap_err(), "pass yours with token_file()");
+    let stranger = Client::builder([&control]).token_file(path("other-tokens"));
+    assert_says(&stranger.connect().await.unwrap_err(), "pass another one with token_file()");
+    running.run_until(async {}).await.unwrap();
+
+    std::fs::write(path("n1/halted"), "the evidence").unwrap();
+    assert_says(&server("n1").start().await.err().unwrap(), "`raft-tui unblock halted --data-dir ");
 }
 
 /// A custom store must serialize the configuration in each snapshot's metadata.
