@@ -134,7 +134,7 @@ impl fmt::Display for PolledChange {
 pub struct Ending {
     pub lasted: ClusterDuration,
     pub bound: Bound,
-    /// Whether a new process has ended it.
+    /// Whether it ended because the member restarted.
     pub is_restart: bool,
 }
 

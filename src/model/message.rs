@@ -89,7 +89,7 @@ impl Message {
             worded.push_str(&words(advice));
             rest = bytes.end;
         }
-        worded + &self.text[rest..]
+        worded + self.text.get(rest..).unwrap_or_default()
     }
 
     /// Cleans a message from an untrusted source. It keeps its advice only if nothing needs cleaning.

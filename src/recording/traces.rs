@@ -531,7 +531,7 @@ impl TracedNode {
             "crash" | "stop" => {
                 self.run_state = match &line.why {
                     _ if ev == "stop" => RunState::Stopped,
-                    Some(reason) => RunState::Halted { reason: reason.clone().into(), cause: None },
+                    Some(reason) => RunState::Halted { reason: reason.as_str().into(), cause: None },
                     None => RunState::Crashed { at: RealTime::from_micros(real_us) },
                 };
                 return Some(TraceEvent::Ended(self.run_state.clone()));

@@ -645,7 +645,7 @@ fn send(channels: &Channels, request: Request) -> Option<Observation> {
         Err(TrySendError::Full(_)) => (RefusalCode::OutOfBounds, "too many requests at once: try again in a moment"),
         Err(TrySendError::Closed(_)) => (RefusalCode::Unreachable, "the cluster has stopped: press q to quit"),
     };
-    Some(Observation::Answered { id, answer: Answer::Refused { code, message: String::from(reason).into() } })
+    Some(Observation::Answered { id, answer: Answer::Refused { code, message: reason.into() } })
 }
 
 /// Returns the interval between frames. The normal rate is 20 frames per second. It drops to 10

@@ -102,7 +102,7 @@ impl Carrier<'_> {
     }
 
     fn use_tag(&mut self, tag: u8) {
-        debug_assert!(self.used_tags & (1 << tag) == 0, "two facts have the tag {tag}");
+        assert!(self.used_tags & (1 << tag) == 0, "two facts have the tag {tag}");
         self.used_tags |= 1 << tag;
     }
 }

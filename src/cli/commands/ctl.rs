@@ -401,7 +401,7 @@ pub async fn run(
             writeln!(err, "{note}")?;
         }
         let answer = answer.unwrap_or_else(|no_reply| match no_reply {
-            NoReply::OutcomeUnknown => Answer::TimedOut { message: no_response_message(end).to_owned().into() },
+            NoReply::OutcomeUnknown => Answer::TimedOut { message: no_response_message(end).into() },
             NoReply::NotSent => Refused::new(RefusalCode::Unreachable, "the cluster has stopped").into(),
         });
         writeln!(out, "{}", form.response_with_forecast(forecast, &input_line, &answer, session.commands))?;

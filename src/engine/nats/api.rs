@@ -234,7 +234,7 @@ impl Api {
         reply_with(async {
             match moved.await {
                 Err(RequestError { was_sent: false, message: reason }) => {
-                    Ok(ControlReply::Refused { code: RefusalCode::NotReady, message: reason.into() })
+                    Ok(ControlReply::Refused { code: RefusalCode::NotReady, message: reason })
                 }
                 moved => moved.map(ControlReply::Done),
             }

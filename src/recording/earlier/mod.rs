@@ -1,6 +1,6 @@
 //! Reads the blocks of formats 1 to 6. They are converted in memory, each time that they are decoded.
 //!
-//! Those formats hold some facts only in sentences, and others in side records before their view. The
+//! Those formats hold some facts only in message texts, and others in side records before their view. The
 //! types and phrases here mirror them, and must never change. Files in `tests/fixtures` test them.
 
 mod format1;
@@ -87,7 +87,8 @@ pub(super) fn entries(block: &Block) -> Result<Vec<Entry>, BlockError> {
             OldRecord::Answer { at, line, is_ok, is_milestone } => {
                 let line = line.trim_start_matches("$ ");
                 let command = command_in(line, &sent).unwrap_or(line);
-                let result = line[command.len()..].strip_prefix(SEPARATOR).map(str::to_owned);
+                let result =
+                    line.strip_prefix(command).and_then(|rest| rest.strip_prefix(SEPARATOR)).map(str::to_owned);
                 add(Record::Answer { at, command: command.to_owned(), result, is_ok, is_milestone });
             }
             OldRecord::Layout(layout) => add(Record::Layout(layout)),
@@ -120,12 +121,12 @@ impl SideRecords {
             }
         }
 
-        read_sentences(&mut view);
+        read_texts(&mut view);
         Entry { at_ms, record: Record::View(view), former_members: self.former_members }
     }
 }
 
-fn read_sentences(view: &mut ClusterView) {
+fn read_texts(view: &mut ClusterView) {
     for node in &mut view.nodes {
         old_wording::read_run_state(&mut node.run_state);
         if let Some(report) = &mut node.native {
@@ -199,7 +200,7 @@ const SEPARATOR: &str = ": ";
 /// Finds the command in an answer such as `crash n3: n3 crashed`, unless its end is unclear. `sent` has
 /// the commands before it, which drills and the first releases did not record.
 fn command_in<'a>(answer: &'a str, sent: &[String]) -> Option<&'a str> {
-    let starts: Vec<_> = answer.match_indices(SEPARATOR).map(|(end, _)| &answer[..end]).collect();
+    let starts: Vec<_> = answer.match_indices(SEPARATOR).filter_map(|(end, _)| answer.get(..end)).collect();
     if let Some(command) = starts.iter().rfind(|start| sent.iter().any(|line| line == *start)) {
         return Some(command);
     }

@@ -126,7 +126,7 @@ struct Established {
 struct ConnectError {
     /// A message that is safe to display.
     text: Message,
-    /// Whether the node is only opening its store, which is no failure.
+    /// Whether the node is only opening its store, which is not a failure.
     is_starting: bool,
     /// Whether the node rejected this console permanently, so that retrying will not help.
     refused: bool,

@@ -56,7 +56,7 @@ const QUEUE_CAPACITY: usize = 1_024;
 /// After a write error, the journal skips all writes for this long.
 const ERROR_BACKOFF: Duration = Duration::from_secs(10);
 
-/// The format version of a journal line. Version 1 has no `facts`, but only sentences.
+/// The format version of a journal line. Version 1 has no `facts`, but only message texts.
 const VERSION: u32 = 2;
 
 /// Each journal line starts with a checksum of the rest of the line. These two strings surround the

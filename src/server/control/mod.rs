@@ -13,7 +13,7 @@
 //! Version 10 has only the predecessor in place of the last two. Two nodes are of different clusters
 //! if their store ids differ and none is shared.
 //!
-//! From version 11 on, any message and any state can have *facts*, which are optional (`wire.rs`).
+//! Starting at version 11, any message and any state can have *facts*, which are optional (`wire.rs`).
 //! A new one needs no new version. The reason for a failed request is such a fact, beside its text.
 //! Version 10 has only the texts, and `version10.rs` writes and reads those that its clients act on.
 //!

@@ -312,7 +312,7 @@ pub struct NodeState {
     /// A few keys of the state machine, if the node reports `tail`. They are sent separately too.
     #[serde(skip)]
     pub data: Option<crate::model::DataSample>,
-    /// The facts of the other fields. They are sent separately too, from version 11 on.
+    /// The facts of the other fields. They are sent separately too, but not in version 10.
     #[serde(skip)]
     pub facts: Facts,
 }

@@ -1,5 +1,5 @@
 //! Speaks version 10 of the control protocol, that of release 0.8.0, which has some facts only in
-//! sentences. Its clients decide by them whether to retry, so those here must never change.
+//! message texts. Its clients decide by them whether to retry, so those here must never change.
 
 use super::protocol::{ControlReply, ControlRequest, FromConsole, FromNode, NodeState};
 use crate::model::old_wording::{self, DAMAGED, DISK_FULL, INJECTED, SHUTDOWN_NOTE};

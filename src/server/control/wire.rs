@@ -1,13 +1,13 @@
 //! Prepares messages for the version that a connection uses, and reads them back.
 //!
-//! From version 11 on, a message that has facts (`util/facts.rs`) is wrapped in [`WithFacts`]. All
+//! Starting at version 11, a message that has facts (`util/facts.rs`) is wrapped in [`WithFacts`]. All
 //! others, among them every write and its result, are sent as they are. A state has its facts in a part.
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::protocol::{ControlRequest, FromConsole, FromNode, NodeState};
+use super::protocol::{AlarmText, ControlRequest, FromConsole, FromNode, NodeState};
 use super::version10;
 use crate::util::codec::{self, CodecError};
 use crate::util::facts::{Carrier, Facts, HasFacts};
@@ -117,7 +117,7 @@ impl HasFacts for NodeState {
     }
 }
 
-impl HasFacts for super::protocol::AlarmText {
+impl HasFacts for AlarmText {
     fn carry(&mut self, carrier: &mut Carrier<'_>) {
         carrier.field(1, &mut self.facts);
     }

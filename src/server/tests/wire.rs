@@ -74,14 +74,14 @@ fn each_failure_arrives_in_each_version_and_outcome() {
 }
 
 #[test]
-fn text_that_looks_like_a_reason_is_only_text_from_version_11_on() {
+fn text_of_a_reason_has_no_meaning_in_version_11() {
     for (_, text) in failures() {
         assert_eq!(sent(not_applied(text.into()), 11), not_applied(text.into()));
     }
 }
 
 #[test]
-fn advice_arrives_from_version_11_on() {
+fn advice_arrives_in_version_11() {
     let advice = message!["it is busy; ", Advice::AskWhy];
     let refusal = ControlReply::Refused { code: RefusalCode::Busy, message: advice.clone() };
     for message in [

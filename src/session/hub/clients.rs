@@ -368,7 +368,8 @@ impl Clients {
             biased;
             opening = sessions.opening.lock() => opening,
             () = timer.deadline.sleep_past_grace(&*self.shared.clock) => {
-                let reason = self.explain(timed_out(message!["no session could be opened in time; check the nodes with ", Advice::Status]));
+                let symptom = message!["no session could be opened in time; check the nodes with ", Advice::Status];
+                let reason = self.explain(timed_out(symptom));
                 let outcome = ClientOutcome::NotApplied { reason };
                 return Err(Answer::Client { outcome, node: None, elapsed: self.now().since(timer.at) });
             }
@@ -480,14 +481,14 @@ impl Clients {
             } else if state.maybe_acted.is_none()
                 && let Some(reason) = availability::is_full(&self.shared.view.borrow(), via)
             {
-                state.last_error = FailureReason::Coded(RefusalCode::Busy, reason.into());
+                state.last_error = FailureReason::Coded(RefusalCode::Busy, reason);
                 return answer(state.give_up(), via);
             } else if self.is_locked_out() {
                 state.last_error = self.explain(state.last_error);
                 return answer(state.give_up(), via);
             } else if let Some(gone) = self.unavailable_reason(via) {
                 let code = if via.is_some() { RefusalCode::Unreachable } else { RefusalCode::NoLeader };
-                state.last_error = FailureReason::Coded(code, gone.into());
+                state.last_error = FailureReason::Coded(code, gone);
                 return answer(state.give_up(), via);
             } else if let Some(node) = via {
                 state.last_error = message!["{node} is not responding; run ", Advice::Status, " for details"].into();
@@ -535,7 +536,7 @@ impl Clients {
     }
 
     fn explain(&self, symptom: FailureReason) -> FailureReason {
-        self.obstacle().map_or(symptom, |cause| FailureReason::Coded(cause.code, cause.message.into()))
+        self.obstacle().map_or(symptom, |cause| FailureReason::Coded(cause.code, cause.message))
     }
 
     /// Whether this is an application and not a console.
@@ -771,7 +772,7 @@ impl RequestState {
         match answered {
             Ok(ControlReply::Client(outcome)) => outcome,
             Ok(ControlReply::Refused { code, message }) => {
-                ClientOutcome::NotApplied { reason: FailureReason::Coded(code, message.into()) }
+                ClientOutcome::NotApplied { reason: FailureReason::Coded(code, message) }
             }
             // `Done` is not a valid reply to a client request, so the outcome is unknown.
             Ok(ControlReply::Done(text)) => {

@@ -156,7 +156,7 @@ impl Hub {
     ) -> StartResult {
         let links = directed_links(self.members().ids(), links);
         let nodes = affected_nodes(&links);
-        let spec = FaultSpec { text, links, nodes, kind, ..FaultSpec::default() };
+        let spec = FaultSpec { text, links, kind, nodes, ..FaultSpec::default() };
         self.inject(id, NewFault { spec, target, replaces_cuts: kind == InjectedKind::Partition, done })
     }
 

@@ -228,7 +228,8 @@ async fn confirm(
         biased;
         true = async { views.wait_for(is_reached).await.is_ok() } => Ok(()),
         () = clock.sleep_until(clock.now() + NO_PROGRESS_TIMEOUT) => {
-            Err(Refused::unknown(message!["no leader has confirmed yet that the members are {wanted}; see ", Advice::Status]))
+            let state = format!("no leader has confirmed yet that the members are {wanted}");
+            Err(Refused::unknown(message!["{state}; see ", Advice::Status]))
         }
     }
 }

@@ -114,7 +114,7 @@ impl Rollback {
 
     pub(super) fn reason(&self) -> Option<FailureReason> {
         let Refused { code, message } = self.refusal()?;
-        Some(FailureReason::Coded(code, message.into()))
+        Some(FailureReason::Coded(code, message))
     }
 
     pub(super) fn lockout(&self) -> Option<Lockout> {

@@ -82,7 +82,9 @@ fn compare(what: &str, live: &str, replayed: &str) -> Result<(), String> {
 fn past(view: &ClusterView, has_final_names: bool) -> String {
     let mut incidents: Vec<Incident> = view.history.incidents.clone();
     if !has_final_names {
-        incidents.iter_mut().for_each(|incident| incident.text.clear());
+        for incident in &mut incidents {
+            incident.text.clear();
+        }
     }
     let outage = serde_json::to_value(WhyDocument::of(view, Topic::Outage)).unwrap();
     format!("{incidents:#?}\n{outage:#}")

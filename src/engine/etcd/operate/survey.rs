@@ -93,7 +93,7 @@ impl SurveyedMember {
         for api in candidates.into_iter().flatten() {
             match Self::query_at(listed, api).await {
                 Ok(member) => return member,
-                Err(error) => reason = reason.or(Some(error.message.into())),
+                Err(error) => reason = reason.or_else(|| Some(error.message.into())),
             }
         }
         Self::absent(listed, reason.unwrap_or_default())

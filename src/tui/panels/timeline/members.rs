@@ -102,7 +102,7 @@ impl Lanes<'_> {
             FaultKind::Found(Kind::Silent | Kind::Isolated) => ("cut off", "~", Slot::Warn),
             FaultKind::Found(kind) if incident.is_run_state() => (kind.name(), full, Slot::Unreachable),
             FaultKind::Found(kind) => (kind.name(), "~", Slot::Warn),
-            _ => (incident.text.split(' ').next().unwrap_or_default(), "~", Slot::Warn),
+            FaultKind::Injected(_) => (incident.text.split(' ').next().unwrap_or_default(), "~", Slot::Warn),
         };
         Segment { word: safe(word), symbol, slot }
     }

@@ -84,19 +84,19 @@ fn recorded_consul_incidents_get_expected_diagnosis() {
     in_own_process(|| check_rows(&consul::ENGINE));
 }
 
-/// Some rows have hundreds of views, so only the nightly run compares them all.
-fn check_replays(step: usize, views: usize) {
-    let mut failures = Vec::new();
-    for row in sample(step, rows()) {
-        let diagnosis = Replies::load(&row.name).unwrap().replay(row.engine);
-        failures.extend(diagnosis.recorded.check_replay(views).err().map(|error| format!("{}: {error}", row.name)));
-    }
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
-}
-
+/// Comparing every view of every row takes minutes, so the default run takes a sample.
 #[test]
 fn replay_of_a_deployment_equals_its_session() {
-    in_own_process(|| check_replays(20, sweep(5, usize::MAX)));
+    in_own_process(|| {
+        let mut failures = Vec::new();
+        for row in sample(20, rows()) {
+            let diagnosis = Replies::load(&row.name).unwrap().replay(row.engine);
+            if let Err(error) = diagnosis.recorded.check_replay(sweep(5, usize::MAX)) {
+                failures.push(format!("{}: {error}", row.name));
+            }
+        }
+        assert!(failures.is_empty(), "{}", failures.join("\n"));
+    });
 }
 
 #[test]
