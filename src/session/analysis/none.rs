@@ -89,5 +89,5 @@ pub(crate) fn is_quiet(view: &ClusterView) -> bool {
 }
 
 pub(crate) fn why(_: &ClusterView, _: Topic) -> Answer {
-    Answer::Refused { code: RefusalCode::Unsupported, message: "`why` needs the feature `console`".to_owned() }
+    Answer::Refused { code: RefusalCode::Unsupported, message: "`why` needs the feature `console`".into() }
 }
