@@ -11,6 +11,8 @@ pub(crate) const DISK_FULL: &str = "the disk is full";
 
 /// The note that ends a run which was asked to stop.
 pub(crate) const SHUTDOWN_NOTE: &str = "it is shutting down on request";
+/// The same in the journals of release 0.1.1.
+const FIRST_SHUTDOWN_NOTE: &str = "it ends, as it was asked to";
 
 /// In a note about the opening of a store.
 pub(crate) const DAMAGED: &str = "damaged";
@@ -55,7 +57,7 @@ pub(crate) fn read_report(report: &mut NativeReport) {
 pub(crate) fn read_event(kind: &mut ClusterEventKind) {
     match kind {
         ClusterEventKind::RunState { run_state, .. } => read_run_state(run_state),
-        ClusterEventKind::Note { node, note } if note == SHUTDOWN_NOTE => {
+        ClusterEventKind::Note { node, note } if note == SHUTDOWN_NOTE || note == FIRST_SHUTDOWN_NOTE => {
             *kind = ClusterEventKind::ShuttingDown { node: *node };
         }
         _ => {}

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use raft_tui::machine::kv::KvStore;
 use raft_tui::machine::{ApplyContext, InSession, ReplicatedState};
+use raft_tui::model::ClusterEventKind;
 use raft_tui::raft::{EntryKind, Recovered};
 use raft_tui::server::control::{audit, journal};
 use raft_tui::storage::files::OsFiles;
@@ -371,6 +372,8 @@ fn journals_from_old_releases_are_read_completely() {
             fs::read_to_string(node.join("milestones.jsonl")).expect("the file should be readable").lines().count();
         let journal = journal::read_recent(&node);
         assert_eq!((journal.entries.len(), journal.missing), (lines, 0));
+        let ending = &journal.entries.iter().rfind(|entry| entry.is_last).unwrap().kind;
+        assert!(matches!(ending, ClusterEventKind::ShuttingDown { .. }), "{ending:?}");
         let entries = format!("{:?}", journal.entries);
         assert!(entries.contains("Snapshot"), "{entries}");
     }
