@@ -8,7 +8,7 @@ use super::{Record, TimedRecord};
 use crate::model::{ClusterHistory, ClusterView, DataSample, LogEntry};
 use crate::raft::NodeId;
 use crate::util::facts::{Carrier, Facts, HasFacts};
-use crate::util::text::sanitize_str;
+use crate::util::text::{safe, sanitize_str};
 use crate::util::{codec, labels};
 
 #[derive(Serialize, Deserialize)]
@@ -56,16 +56,29 @@ impl Entry {
             labels::set(id.0, &sanitize_str(name));
         }
         if let Record::View(view) = &mut self.record {
-            for node in &mut view.nodes {
-                // Anyone may have written the file, and these texts are shown as they are.
-                LogEntry::sanitize_all(&mut node.tail);
-                node.data = node.data.take().map(|data| DataSample::new(&data.pairs));
+            sanitize(view);
+            for node in &view.nodes {
                 if let Some(label) = &node.label {
                     labels::set(node.id.0, &sanitize_str(&label.name));
                 }
             }
         }
         TimedRecord { at_ms: self.at_ms, record: self.record }
+    }
+}
+
+/// Anyone may have written the file. These texts are shown as they are, and all others are sanitized then.
+fn sanitize(view: &mut ClusterView) {
+    for node in &mut view.nodes {
+        LogEntry::sanitize_all(&mut node.tail);
+        node.data = node.data.take().map(|data| DataSample::new(&data.pairs));
+    }
+
+    let Some(coverage) = view.coverage.as_mut().map(Arc::make_mut) else { return };
+    let lists = [&mut coverage.measured, &mut coverage.not_checked, &mut coverage.avoidable, &mut coverage.notes];
+    let suspicions = coverage.suspicions.iter_mut().map(|suspicion| &mut suspicion.text);
+    for text in lists.into_iter().flatten().chain(suspicions) {
+        *text = safe(text);
     }
 }
 

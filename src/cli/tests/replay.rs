@@ -8,10 +8,12 @@ use super::logs::run;
 use crate::cli::commands::Output;
 use crate::cli::commands::status::write_status;
 use crate::cli::moment::parse_position;
+use crate::diagnosis::report::why::WhyDocument;
+use crate::model::coverage::{Coverage, Suspicion};
 use crate::model::grammar::Grammar;
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Hosting, JournalHistory, Pace,
-    PolledChange, RunState,
+    self, ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Hosting, JournalHistory, Lockout,
+    Pace, PodTrouble, PolledChange, RefusalCode, RunState, Topic,
 };
 use crate::raft::{Cause, Event, EventKind, Index, NodeId, Term};
 use crate::recording::directory::DirectoryWriter;
@@ -245,4 +247,34 @@ fn event_from_a_journal_is_listed_once_and_before_the_session() {
     }
     let gap = "10.000Z nothing was recorded until 30.000Z (20s)";
     assert_eq!(listed(&runs), ["04.000Z n3 leads term 2", gap, "20.000Z n3 leads term 2"]);
+}
+
+#[test]
+fn texts_in_the_facts_of_a_file_cannot_control_the_terminal() {
+    let text = || "\u{1b}[2J\u{9b}2J".to_owned();
+    let suspicion = Suspicion { member: NodeId(1), cause: model::Cause::Restarts, text: text(), is_faint: false };
+    let coverage = Coverage {
+        measured: vec![text()],
+        not_checked: vec![text()],
+        avoidable: vec![text()],
+        notes: vec![text()],
+        suspicions: vec![suspicion],
+        ..Coverage::default()
+    };
+    let healthy = ClusterView { coverage: Some(coverage.into()), ..views::healthy(3) };
+    let mut with_pods = views::attached();
+    for connection in with_pods.nodes.iter_mut().filter_map(|node| node.connection.as_mut()) {
+        connection.pod = Some(PodTrouble { summary: text(), step: Some(text()) });
+    }
+    let mut locked_out = views::attached();
+    locked_out.session.lockout =
+        Some(Lockout { code: RefusalCode::AccessDenied, message: text().into(), is_permanent: true });
+
+    for view in [healthy, with_pods, locked_out] {
+        let mut recorder = SessionRecorder::new(usize::MAX);
+        recorder.record(0, Record::View(Box::new(view)));
+        let view = Replay::from_recording(recorder.recording(), Grammar::default()).view();
+        let shown = status(&view) + &WhyDocument::of(&view, Topic::Writes).line();
+        assert!(!shown.contains(['\u{1b}', '\u{9b}']), "{shown:?}");
+    }
 }
