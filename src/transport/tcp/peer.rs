@@ -503,18 +503,28 @@ impl Peer {
         }
         // A node of another cluster that neither calls again nor answers has been stopped.
         let is_silent = matches!(errors.last_dial, Some(DialError::Transient(_)));
+        let is_stranger =
+            |recorded: &RecordedRefusal| recorded.refusal.key.2 == std::mem::discriminant(&PeerRefusal::Cluster);
         let has_left = |recorded: &RecordedRefusal| {
-            let is_stranger = recorded.refusal.key.2 == std::mem::discriminant(&PeerRefusal::Cluster);
-            is_stranger && is_silent && recorded.at.elapsed() > STRANGER_ALARM_TTL
+            is_stranger(recorded) && is_silent && recorded.at.elapsed() > STRANGER_ALARM_TTL
         };
-        let current = errors.refused_inbound.iter().filter(|refusal| !has_left(refusal));
-        let recent = current.filter_map(|refusal| self.refusal_problem(refusal));
+
         // One refusal can show up on both the incoming and the outgoing connection.
         let is_dialed = |problem: &Problem| match &errors.last_dial {
             Some(DialError::Alarm(dialed)) => (&dialed.kind, dialed.about) == (&problem.kind, problem.about),
             Some(DialError::Transient(_)) | None => false,
         };
-        problems.extend(recent.filter(|problem| !is_dialed(problem)));
+        for recorded in errors.refused_inbound.iter().filter(|recorded| !has_left(recorded)) {
+            let Some(problem) = self.refusal_problem(recorded) else { continue };
+
+            // Only a stranger's own call shows how its cluster differs.
+            let (_, is_refused_here, _) = recorded.refusal.key;
+            let says_more = is_stranger(recorded) && is_refused_here;
+            if says_more || !is_dialed(&problem) {
+                problems.push(problem);
+            }
+        }
+
         // The refusal of either process names only that one.
         problems.retain(|problem| problem.kind != AlarmKind::Duplicate || problem.about.is_none());
         problems.extend(errors.duplicate.clone().map(|text| about_peer(AlarmKind::Duplicate, text)));
