@@ -10,6 +10,7 @@ use super::clients::Response;
 use super::faults::{Damage, DiskFault, Heal};
 use crate::machine::Frozen;
 use crate::machine::sessions::SessionRequest;
+use crate::model::HaltReason;
 use crate::node::{Applier, NodeInput};
 use crate::raft::{ChunkRequest, Digest, Envelope, SnapshotMeta, SnapshotRequest, SyncPoint};
 use crate::storage::faults::{DiskStatus, Survival};
@@ -123,6 +124,7 @@ pub(super) enum Action {
     Halt {
         host: usize,
         reason: &'static str,
+        cause: HaltReason,
     },
     #[cfg(test)]
     Start {

@@ -308,7 +308,7 @@ impl<'a> World<'a> {
         match action {
             Action::Input { host, input } => self.send_input(host, input)?,
             Action::Crash { host, power, down_us } => self.crash(host, power, down_us)?,
-            Action::Halt { host, reason } => self.halt(host, reason)?,
+            Action::Halt { host, reason, cause } => self.halt(host, reason, cause)?,
             #[cfg(test)]
             Action::Start { host } => self.start_node(host)?,
             Action::StartLater { host, wait_us } => hosts[host].start_later(ctx, wait_us),
@@ -494,11 +494,11 @@ impl World<'_> {
 
     /// Stops a node after a disk failure. In a seeded run, the disk is then healed and the node
     /// restarts later.
-    fn halt(&mut self, host: usize, reason: &str) -> CheckResult {
+    fn halt(&mut self, host: usize, reason: &str, cause: HaltReason) -> CheckResult {
         self.hosts[host].trace_halt(&mut self.ctx, reason);
         if self.is_driven() {
             // The external driver decides when to heal the disk and restart the node.
-            self.notify_driver(host, HostEventKind::Halted(reason.to_owned(), HaltReason::Injected));
+            self.notify_driver(host, HostEventKind::Halted(reason.to_owned(), cause));
             return self.crash(host, true, None);
         }
         let down_us = 100_000 + self.ctx.timing.below(900_000);

@@ -10,6 +10,7 @@ use super::Incarnation;
 use crate::machine::kv::KvStore;
 use crate::machine::sessions::SessionLimits;
 use crate::machine::{Frozen, ReplicatedState};
+use crate::model::HaltReason;
 use crate::node::group_commit::{Group, StoreCall};
 use crate::node::startup::restore;
 use crate::node::store_notes::StoreNotes;
@@ -179,9 +180,12 @@ impl Host {
                 (_, false) => Situation::WriteFailed,
             };
             ctx.coverage.hit(situation);
-            let reason =
-                if result == DiskStatus::NoSpace { "the disk is full" } else { "injected fault: its disk failed" };
-            return Ok(vec![self.halt(reason)]);
+            let halt = if result == DiskStatus::NoSpace {
+                self.halt("the disk is full", HaltReason::InjectedNoSpace)
+            } else {
+                self.halt("injected fault: its disk failed", HaltReason::Injected)
+            };
+            return Ok(vec![halt]);
         }
         group.calls().skip_while(is_record).skip(1).try_for_each(|call| self.store_record(ctx, call))?;
         ctx.coverage.hit_if(Situation::GroupCommit, group.writes.len() > 1);
@@ -202,7 +206,7 @@ impl Host {
         incarnation.taking_snapshot = false;
         if result != DiskStatus::Done {
             ctx.coverage.hit(Situation::SnapshotWriteFailed);
-            return Ok(Some(self.halt("its snapshot could not be written")));
+            return Ok(Some(self.halt("its snapshot could not be written", HaltReason::Injected)));
         }
         let needed_bytes = incarnation.node.sizes().state_bytes + ctx.plan.limits.stop_floor_bytes();
         if free_bytes.is_some_and(|free| free < needed_bytes) {
@@ -235,7 +239,7 @@ impl Host {
                 Ok(Some(self.input(NodeInput::Restored { meta, state })))
             }
             // The snapshot was corrupted after its last chunk was written.
-            Err(_) if self.damaged => Ok(Some(self.halt("its snapshot cannot be read"))),
+            Err(_) if self.damaged => Ok(Some(self.halt("its snapshot cannot be read", HaltReason::Injected))),
             Err(error) => violation(Property::Snapshots, || format!("{}: {error}", self.id)).map(|()| None),
         }
     }
@@ -262,8 +266,8 @@ impl Host {
         Some(self.input(read))
     }
 
-    const fn halt(&self, reason: &'static str) -> Action {
-        Action::Halt { host: self.index(), reason }
+    const fn halt(&self, reason: &'static str, cause: HaltReason) -> Action {
+        Action::Halt { host: self.index(), reason, cause }
     }
 }
 
