@@ -134,7 +134,7 @@ impl fmt::Display for PolledChange {
 pub struct Ending {
     pub lasted: ClusterDuration,
     pub bound: Bound,
-    /// Whether it ended because the member restarted.
+    /// Whether the member came back as a new process.
     pub is_restart: bool,
 }
 
