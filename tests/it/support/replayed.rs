@@ -41,7 +41,8 @@ impl Witness {
                     biased;
                     Some(event) = events.recv() => recorded.events.push((recorded.views.len(), event)),
                     Ok(()) = session.view.changed() => recorded.views.push(session.latest()),
-                    _ = &mut stopped => return recorded,
+                    _ = &mut stopped, if recorded.has_settled() => return recorded,
+                    else => return recorded,
                 }
             }
         });
@@ -91,6 +92,13 @@ fn past(view: &ClusterView, has_final_names: bool) -> String {
 }
 
 impl Recorded {
+    /// Whether the last view has changed no incident. Events pass through one more task than views,
+    /// so those that make a change can arrive after the view that shows it.
+    fn has_settled(&self) -> bool {
+        let [.., before, last] = self.views.as_slice() else { return true };
+        before.history.incidents == last.history.incidents
+    }
+
     /// Returns a replay, by way of a file, that has the view number `n` at millisecond `n`.
     fn replay(&self) -> Replay {
         let mut recorder = SessionRecorder::new(DEFAULT_LIMIT_BYTES);
