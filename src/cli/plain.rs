@@ -26,7 +26,7 @@ use crate::machine::CommandSet;
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
 use crate::model::{
-    Answer, ClusterEventKind, ClusterView, Hosting, NodeView, Observation, Operation, OperationId, Request,
+    Answer, ClusterEventKind, ClusterView, Feature, Hosting, NodeView, Observation, Operation, OperationId, Request,
 };
 use crate::raft::{EventKind, Index};
 use crate::session::handle::is_settled;
@@ -295,7 +295,7 @@ impl Plain {
                     self.failure.get_or_insert(exit);
                 }
                 self.print(match &answer {
-                    Answer::Status(view) if self.mode == PlainMode::NoTerminal && !view.is_polled() => {
+                    Answer::Status(view) if self.mode == PlainMode::NoTerminal && view.has(Feature::Messages) => {
                         self.form.status_with_messages(view)
                     }
                     _ => self.form.response(&input_line, &answer, self.commands),

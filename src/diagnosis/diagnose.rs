@@ -233,6 +233,9 @@ fn states(one: &Finding, other: &Finding) -> bool {
 
 pub(super) fn explains(cause: &Finding, symptom: &Finding) -> bool {
     let is_general = [cause, symptom].iter().any(|finding| finding.subjects == [Subject::Cluster]);
+    if is_independent(cause, symptom) {
+        return false;
+    }
     if cause.kind.explains(symptom.kind) {
         return is_general || share_member(cause, symptom);
     }
@@ -271,6 +274,17 @@ pub(super) fn explains(cause: &Finding, symptom: &Finding) -> bool {
         Role::Symptom => can_explain && share_member(cause, symptom),
         Role::SideEffect => can_explain,
         Role::Fault | Role::Risk => false,
+    }
+}
+
+/// Whether two findings are different faults, although one kind can look like the other.
+fn is_independent(cause: &Finding, symptom: &Finding) -> bool {
+    // Probes do not wait for a disk, and this console uses no link between members.
+    let is_probed = symptom.problems.iter().any(|(_, problem)| matches!(problem, NodeProblem::Broken { .. }));
+    match cause.kind {
+        Kind::SlowDisk => is_probed,
+        Kind::LinkDown => symptom.kind == Kind::OnlyHere,
+        _ => false,
     }
 }
 

@@ -5,6 +5,7 @@ use std::fmt;
 use super::kind::{Kind, Resource};
 use super::reasons::next_step::NextStep;
 use super::reasons::reason::NodeProblem;
+use crate::model::AlarmKind;
 use crate::model::{Alarm, Operation, grammar};
 use crate::raft::NodeId;
 use crate::util::mutants::mutant;
@@ -93,7 +94,7 @@ pub struct Finding {
     /// readings could produce it.
     pub(crate) confirm_after: ClusterDuration,
     /// The problems of members that the text names.
-    pub(super) problems: Vec<(NodeId, NodeProblem)>,
+    pub(crate) problems: Vec<(NodeId, NodeProblem)>,
     /// The alarm whose text this finding repeats.
     pub(super) alarm: Option<Alarm>,
 }
@@ -138,6 +139,13 @@ impl Finding {
                 self.evidence.push(line);
             }
         }
+    }
+
+    /// Whether the finding repeats an alarm of some kind, or names a member that such an alarm excludes.
+    pub(super) fn has_alarm(&self, is_wanted: impl Fn(&AlarmKind) -> bool) -> bool {
+        let excludes = |problem: &NodeProblem| matches!(problem, NodeProblem::Excluded { kind, .. } if is_wanted(kind));
+        self.alarm.as_ref().is_some_and(|alarm| is_wanted(&alarm.kind))
+            || self.problems.iter().any(|(_, problem)| excludes(problem))
     }
 
     pub(crate) fn is_note(&self) -> bool {

@@ -11,12 +11,12 @@ use super::incidents::Records;
 use super::outages::OutageTracker;
 use super::paper_rules;
 use super::verdict::{Verdict, as_running, is_electing, verdict};
-use crate::model::JournalEnd;
 use crate::model::journal::{JournalPart, is_notable};
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, EarlierEvent, Hosting, Interruption, JournalHistory,
     Latency, PastLeader, PeakLag, TimelineSample, VerdictKind,
 };
+use crate::model::{Feature, JournalEnd};
 use crate::raft::{EventKind, NodeId};
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 
@@ -279,7 +279,8 @@ pub(crate) fn state_during(
     };
     let sample = if outage.is_some() { unmeasured } else { sample };
     // The leader of a newer term may be one that this console cannot reach.
-    let sees_all_nodes = view.session.hosting != Hosting::Attached && !view.is_polled() && !view.engine.is_traced();
+    let sees_all_nodes =
+        view.session.hosting != Hosting::Attached && view.has(Feature::Events) && !view.engine.is_traced();
     if later.is_empty() && sample.term > Some(led.term) && !sees_all_nodes {
         return TimelineSample { writes, leader: None, ..sample };
     }

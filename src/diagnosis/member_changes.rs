@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{ClusterEventKind, ClusterView};
+use crate::model::{ClusterEventKind, ClusterView, Feature};
 use crate::raft::NodeId;
 
 #[derive(Debug, Default)]
@@ -15,7 +15,7 @@ pub(crate) struct MemberChanges {
 impl MemberChanges {
     /// Returns an event for each change since the previous view.
     pub(crate) fn update(&mut self, view: &ClusterView) -> Vec<ClusterEventKind> {
-        if !view.is_polled() || !view.knows_voters() || !super::is_known(view) {
+        if view.has(Feature::Events) || !view.knows_voters() || !super::is_known(view) {
             return Vec::new();
         }
         let voters = view.members.voters().iter().map(|id| (*id, true));

@@ -8,13 +8,15 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::evidence::{Evidence, Presence, is_known, report_age, unreachable_problem};
+use super::evidence::{Evidence, is_known, unreachable_problem};
 use super::paper_rules;
 use super::reasons::reason::{NodeProblem, Reason};
 use super::verdict::{Verdict, is_electing, verdict};
+use crate::model::topology::Presence;
+use crate::model::topology::report_age;
 use crate::model::{
-    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, Hosting, Interruption, LoggedOutage, OutagePhases,
-    TICK,
+    ClusterEvent, ClusterEventKind, ClusterHistory, ClusterView, Feature, Hosting, Interruption, LoggedOutage,
+    OutagePhases, TICK,
 };
 use crate::raft::{Cause, Event, EventKind, Index, MessageKind, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime};
@@ -179,7 +181,7 @@ impl OutageTracker {
         // Polled members do not report how long they have waited for their leader, and the others
         // stop doing so once they have a new one.
         let lost = leader.filter(|old| {
-            if view.is_polled() {
+            if view.lacks(Feature::Events) {
                 return past.ongoing_outage().is_none() && is_lost(&evidence, old.id);
             }
             let is_unreachable = view.node(old.id).is_some_and(|node| node.failure().is_some());
@@ -219,7 +221,7 @@ impl OutageTracker {
             current.is_some_and(|(id, term)| term.zip(old.term).map_or(id != old.id, |(new, old)| new > old))
         };
         if self.recovery.is_none() {
-            let has_election_events = !view.is_polled() && self.leader.as_ref().is_some_and(is_replaced);
+            let has_election_events = view.has(Feature::Events) && self.leader.as_ref().is_some_and(is_replaced);
             let recovery = |missed| Recovery { seen: view.now, has_election_events, missed };
             self.recovery = if past.ongoing_outage().is_some() {
                 Some(recovery(None))

@@ -14,14 +14,15 @@ const LONE_CANDIDATES_MAX: usize = 64;
 
 /// Returns the nodes that have campaigned without reaching `leader`, while a majority follows it.
 pub(crate) fn campaigning_alone(view: &ClusterView, leader: &NodeView) -> Vec<NodeId> {
-    let follows = |id| view.are_connected(id, leader.id) && view.node(id).is_some_and(|node| node.term == leader.term);
+    let follows =
+        |id| !view.is_parted_by_rule(id, leader.id) && view.node(id).is_some_and(|node| node.term == leader.term);
     if view.rules != Some(ElectionRules::Paper) || !view.members.is_majority(follows) {
         return Vec::new();
     }
     let mut nodes = Vec::new();
     for node in &view.nodes {
         let is_running_voter = node.is_running() && view.members.is_voter(node.id);
-        if is_running_voter && node.term > leader.term && view.is_cut(node.id, leader.id) {
+        if is_running_voter && node.term > leader.term && view.is_cut_by_rule(node.id, leader.id) {
             nodes.push(node.id);
         }
     }
@@ -84,8 +85,9 @@ pub(crate) fn irreplaceable_leader(view: &ClusterView) -> Option<NodeId> {
     }
     // A voter that misses the heartbeats campaigns. Its term then spreads to the nodes that it reaches.
     for node in view.nodes.iter().filter(|node| node.is_running() && node.id != leader.id) {
-        let times_out = view.members.is_voter(node.id) && view.is_cut(leader.id, node.id);
-        let is_heard = winners.iter().chain([&leader.id]).any(|to| *to == node.id || !view.is_cut(node.id, *to));
+        let times_out = view.members.is_voter(node.id) && view.is_cut_by_rule(leader.id, node.id);
+        let is_heard =
+            winners.iter().chain([&leader.id]).any(|to| *to == node.id || !view.is_cut_by_rule(node.id, *to));
         if (times_out || node.term > leader.term) && is_heard {
             return None;
         }

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use super::reasons::links::link;
+use crate::model::topology::Topology;
 use crate::model::{ClusterView, Figure, NodeView, Unit};
 use crate::raft::{Index, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime, Span};
@@ -160,7 +160,7 @@ fn measure(view: &ClusterView, node: &NodeView, metric: Metric) -> Option<f64> {
         Metric::RoundTrip if vitals.polling.is_some() => figure(Figure::PeerRoundTrip),
         Metric::RoundTrip => {
             let peers = view.nodes.iter().filter(|peer| peer.id != node.id);
-            peers.filter_map(|peer| link(view, node.id, peer.id).round_trip).max().map(plotted)
+            peers.filter_map(|peer| Topology::of(view).measured_link(node.id, peer.id).round_trip).max().map(plotted)
         }
         Metric::LeaderContact => figure(Figure::LeaderContact),
         Metric::Database => vitals.database.map(|database| database.bytes as f64).or_else(|| figure(Figure::Storage)),

@@ -21,14 +21,13 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
-use super::evidence::{Evidence, count_up, is_lost_by_peers};
+use super::evidence::{Evidence, count_up};
 use super::paper_rules::irreplaceable_leader;
 use super::reasons::entries::{apply_lag, first_of_own_term};
 use super::reasons::reason::NodeProblem;
 use crate::model::timing::{COMMIT_STALL, LEADERLESS_STALL};
 use crate::model::{
-    AlarmKind, Backlog, Cause, ClusterView, ConnectFailure, Hosting, Latency, NodeView, Pace, ReadProbe, RunState,
-    VerdictKind,
+    AlarmKind, Backlog, Cause, ClusterView, Feature, Hosting, Latency, NodeView, Pace, ReadProbe, RunState, VerdictKind,
 };
 use crate::raft::NodeId;
 use crate::util::time::{ClusterDuration, ClusterTime, Span};
@@ -171,7 +170,7 @@ fn verdict_from_reports(evidence: &Evidence<'_>) -> Verdict {
     {
         return Verdict::Stalled { lasted: Some(waited.max(leaderless)), is_lower_bound };
     }
-    if view.is_polled() && !has_leader && since.is_none() {
+    if view.lacks(Feature::Streaming) && !has_leader && since.is_none() {
         // No member reports whether it has a leader.
         return Verdict::Unknown { silence: None };
     }
@@ -314,21 +313,8 @@ impl Evidence<'_> {
         if !self.view.knows_voters() {
             return is_overdue.then(Vec::new);
         }
-        let is_absent = |node: &&NodeView| {
-            // Count only the connection failures that suggest a stopped or disabled process.
-            let is_lost = match node.failure() {
-                _ if self.is_state_unknown(node) => false,
-                None | Some(ConnectFailure::Route) => is_lost_by_peers(node) && is_overdue,
-                Some(ConnectFailure::Reported(cause)) => cause.can_disable() || is_overdue,
-                Some(ConnectFailure::Refused) => true,
-                Some(ConnectFailure::Timeout | ConnectFailure::NoAnswer | ConnectFailure::Other) => is_overdue,
-                Some(ConnectFailure::Tls | ConnectFailure::Expired { .. } | ConnectFailure::Denied) => false,
-            };
-            self.presence(node).is_gone() || (is_lost && !self.is_reporting(node) && !self.has_peer_contact(node))
-        };
-        let voters = self.view.nodes.iter().filter(|node| !node.is_learner);
-        let absent: Vec<_> =
-            voters.filter(is_absent).filter_map(|member| Some((member.id, self.presence_problem(member)?))).collect();
+        let voters = self.view.nodes.iter().filter(|node| !node.is_learner && self.is_absent(node));
+        let absent: Vec<_> = voters.filter_map(|member| Some((member.id, self.presence_problem(member)?))).collect();
         (!self.view.members.is_majority(|voter| absent.iter().all(|(node, _)| *node != voter))).then_some(absent)
     }
 
@@ -339,10 +325,7 @@ impl Evidence<'_> {
         match self.leader() {
             _ if !self.view.knows_voters() => true,
             Some(leader) => members.is_majority(|voter| voter == leader.id || self.counts_toward_quorum(leader, voter)),
-            None => self.view.nodes.iter().filter(|node| !self.presence(node).is_gone()).any(|node| {
-                let able = |other| self.view.node(other).is_some_and(|other| !self.presence(other).is_gone());
-                members.is_majority(|other| able(other) && self.are_connected(node.id, other))
-            }),
+            None => self.view.nodes.iter().any(|node| self.reaches_majority(node.id)),
         }
     }
 }

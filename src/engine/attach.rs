@@ -22,6 +22,7 @@ use crate::session::Silence;
 use crate::session::clock::SessionClock;
 #[cfg(feature = "console")]
 use crate::session::groups::SurveyGroups;
+use crate::session::hub::VIEW_INTERVAL;
 use crate::session::hub::{FaultDuration, Hub, HubConfig};
 use crate::session::launcher::{ClusterInfo, Launcher, Pods};
 use crate::session::member::Dial;
@@ -212,6 +213,7 @@ impl AttachSpec {
         });
         let hub = HubConfig {
             session,
+            view_interval: VIEW_INTERVAL,
             access: self.access,
             fault_duration: self.fault_duration,
             client_timeout_ticks: self.client_timeout_ticks,

@@ -82,6 +82,9 @@ pub struct Plan {
     pub notes: Vec<String>,
     #[serde(skip)]
     pub effect: Effect,
+    /// The engine's ID of the member that the plan removes.
+    #[serde(skip)]
+    pub removed: Option<String>,
     /// A risk that the user must accept with `--yes`.
     #[serde(skip)]
     pub risk: Option<&'static str>,

@@ -173,7 +173,7 @@ pub(super) const CAUSES: &[Fault] = &[
             "exceeded backend quota",
             "exceeds backend quota",
         ],
-        step: steps::RECLAIM,
+        step: steps::RECLAIM_UNNAMED,
     },
     Fault {
         kind: Kind::Diverged,
@@ -286,6 +286,7 @@ const SYMPTOMS: &[Fault] = &[
             "tcp*i/o timeout",
             "connection timed out",
             "peer: lost contact",
+            "peer: cannot reach",
         ],
         step: steps::UNREACHABLE,
     },

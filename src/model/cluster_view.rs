@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::Feature;
 use super::alarm::{Alarm, AlarmKind};
 use super::coverage::Coverage;
 use super::engine_info::EngineInfo;
@@ -393,11 +394,6 @@ impl ClusterView {
         ClusterTime::ZERO + Pace::REAL.to_cluster(self.real_now.since_start())
     }
 
-    /// Whether the members are polled through an API, which exposes no entries, messages or timers.
-    pub(crate) fn is_polled(&self) -> bool {
-        self.nodes.iter().any(|node| node.vitals.polling.is_some())
-    }
-
     /// Returns a node that turns this console away, and so may be doing anything.
     pub(crate) fn refusing_node(&self) -> Option<NodeId> {
         self.nodes.iter().find(|node| node.failure().is_some_and(ConnectFailure::is_rejection)).map(|node| node.id)
@@ -408,10 +404,15 @@ impl ClusterView {
         !self.members.voters().is_empty()
     }
 
+    /// Whether members answer, but none has given the list of all members.
+    pub(crate) fn may_have_unknown_members(&self) -> bool {
+        self.lacks(Feature::Membership) && !self.knows_voters()
+    }
+
     /// Whether `node` was started for a membership change that has not added it.
     pub(crate) fn is_outsider(&self, node: NodeId) -> bool {
         self.session.hosting != Hosting::Attached
-            && !self.is_polled()
+            && self.has(Feature::Control)
             && self.knows_voters()
             && !self.members.is_member(node)
     }

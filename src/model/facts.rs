@@ -54,6 +54,7 @@ impl HasFacts for NodeView {
             carrier.field(7, &mut polling.started_unix_ms);
             carrier.field(8, &mut polling.is_about_setting);
             carrier.field(9, &mut polling.has_had_slow_syncs);
+            carrier.field(13, &mut polling.peers_heard);
         }
         if let Some(connection) = &mut self.connection {
             carrier.field(10, &mut connection.indirect);
@@ -66,6 +67,9 @@ impl HasFacts for NodeView {
 impl HasFacts for NativeReport {
     fn carry(&mut self, carrier: &mut Carrier<'_>) {
         carrier.field(1, &mut self.damage);
+        if let Some(traffic) = &mut self.traffic {
+            carrier.field(2, &mut traffic.dial_errors);
+        }
     }
 }
 

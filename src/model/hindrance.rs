@@ -1,7 +1,6 @@
 //! Decides whether a voter that runs can carry a majority.
 //!
-//! Fault tolerance, membership plans, forecasts and the impact of a fault all ask here. Whether the
-//! voter runs, and can be reached, is for each of them to add.
+//! `topology/quorum.rs` adds whether the voter runs, and whom it reaches.
 
 use super::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView};
 use crate::raft::NodeId;

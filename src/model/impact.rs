@@ -1,19 +1,21 @@
 //! Estimates whether an operation would cost a cluster its leader or its quorum.
 //!
-//! Unresponsive nodes count as down. A link must work in both directions, because a leader needs
-//! replies. A delay of an election timeout or more counts as a cut. Healing has no impact.
+//! This says what a fault does, and [`Topology`] whether a majority remains. A delay of an election
+//! timeout or more counts as a cut. Healing has no impact.
 
 use std::time::Duration;
 
-use super::cluster_view::{ClusterView, Hosting, LinkState};
-use super::faults::{ClockRate, Rules};
+use super::cluster_view::{ClusterView, Hosting};
+use super::faults::ClockRate;
 use super::grammar;
 use super::member_plan::MemberPlan;
 use super::narrate::safe;
 use super::node_view::NodeView;
 use super::operation::{LinkRule, Links, MemberOperation, Operation, Target};
 use super::pace::TICK;
-use crate::raft::{Configuration, NodeId, Ticks, format_node_ids};
+use super::topology::Topology;
+use super::topology::quorum::{Ability, Majority, Quorum};
+use crate::raft::{NodeId, Ticks, format_node_ids};
 use crate::util::time::ClusterDuration;
 use crate::util::units::or_dash;
 
@@ -68,42 +70,43 @@ pub(crate) fn resolve(view: &ClusterView, mut operation: Operation) -> Operation
     operation
 }
 
-/// The state of the nodes and links after an operation.
-struct Topology<'a> {
-    view: &'a ClusterView,
+/// What a fault does to nodes and links.
+#[derive(Default)]
+struct Effect {
     /// The nodes that the operation targets.
     targets: Vec<NodeId>,
     stopped: Vec<NodeId>,
+    /// The nodes that run on, but store nothing.
+    stalled: Vec<NodeId>,
     cut: Vec<(NodeId, NodeId)>,
     /// The links that the operation affects, whether or not it cuts them.
     touched: Vec<(NodeId, NodeId)>,
-    /// Whether the operation replaces the existing link cuts.
+    /// Whether the operation replaces the cuts that were injected before.
     replaces: bool,
 }
 
-impl<'a> Topology<'a> {
-    fn now(view: &'a ClusterView) -> Self {
-        Self { view, targets: Vec::new(), stopped: Vec::new(), cut: Vec::new(), touched: Vec::new(), replaces: false }
+impl Effect {
+    fn applied_to(&self, now: &Quorum) -> Quorum {
+        let mut after = now.clone();
+        if self.replaces {
+            after.heal();
+        }
+        for (from, to) in &self.cut {
+            after.cut(*from, *to);
+        }
+        for node in &self.stopped {
+            after.impair(*node, Ability::Absent);
+        }
+        for node in &self.stalled {
+            after.impair(*node, Ability::Hindered);
+        }
+        after
     }
 
-    fn is_available(&self, node: &NodeView) -> bool {
-        node.is_running() && self.view.hindrance(node.id).is_none() && !self.stopped.contains(&node.id)
-    }
-
-    fn passes(&self, from: NodeId, to: NodeId) -> bool {
-        !self.cut.contains(&(from, to)) && (self.replaces || !self.view.is_cut(from, to))
-    }
-
-    /// Returns the voters that have two-way connections to a majority.
-    fn could_lead(&self) -> Vec<NodeId> {
-        let able: Vec<NodeId> =
-            self.view.nodes.iter().filter(|node| self.is_available(node)).map(|node| node.id).collect();
-        let members = &self.view.members;
-        let reaches = |one: NodeId, other: NodeId| {
-            other == one || (able.contains(&other) && self.passes(one, other) && self.passes(other, one))
-        };
-        let could = |one: &NodeId| members.is_voter(*one) && members.is_majority(|other| reaches(*one, other));
-        able.iter().copied().filter(could).collect()
+    /// Whether it takes anything that works now. Repeating an active fault does not.
+    fn takes_from(&self, now: &Quorum) -> bool {
+        let takes_node = self.stopped.iter().chain(&self.stalled).any(|node| now.ability(*node) > Ability::Absent);
+        takes_node || self.cut.iter().any(|(from, to)| now.passes(*from, *to))
     }
 }
 
@@ -130,7 +133,7 @@ pub(crate) fn usual_election_timeout(nodes: &[NodeView]) -> Ticks {
 }
 
 /// Whether a rule prevents heartbeats from arriving within the election timeout.
-fn severs(view: &ClusterView, rule: LinkRule) -> bool {
+pub(super) fn severs(view: &ClusterView, rule: LinkRule) -> bool {
     match rule {
         LinkRule::Cut { .. } => true,
         LinkRule::Loss { .. } | LinkRule::Corrupt { .. } => rule.stops_all(),
@@ -141,10 +144,10 @@ fn severs(view: &ClusterView, rule: LinkRule) -> bool {
     }
 }
 
-fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<Topology<'a>> {
+fn effect(view: &ClusterView, operation: &Operation) -> Option<Effect> {
     let ids: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
     let pairs = || ids.iter().flat_map(|from| ids.iter().map(move |to| (*from, *to))).filter(|(from, to)| from != to);
-    let mut after = Topology::now(view);
+    let mut after = Effect::default();
     match operation {
         Operation::Crash(target)
         | Operation::CrashFor { target, .. }
@@ -174,9 +177,13 @@ fn after<'a>(view: &'a ClusterView, operation: &Operation) -> Option<Topology<'a
                 after.cut.clone_from(&after.touched);
             }
         }
-        Operation::SlowDisk { node, .. } | Operation::SkewClock { node, .. } => {
+        Operation::SlowDisk { node, delay } => {
             after.targets = target_nodes(view, *node);
+            if Topology::of(view).is_stall(*delay) {
+                after.stalled.clone_from(&after.targets);
+            }
         }
+        Operation::SkewClock { node, .. } => after.targets = target_nodes(view, *node),
         Operation::FlipByte { node, .. } => after.targets = vec![*node],
         Operation::Submit { .. }
         | Operation::Read { .. }
@@ -209,7 +216,7 @@ pub(super) fn new_rules(view: &ClusterView, operation: &Operation) -> Vec<(Links
     if let Operation::Link { links, rule } = operation {
         return vec![(*links, *rule)];
     }
-    let cut = after(view, operation).map_or_default(|after| after.cut);
+    let cut = effect(view, operation).map_or_default(|after| after.cut);
     cut.into_iter().map(|(from, to)| (Links::One { from, to }, CUT)).collect()
 }
 
@@ -317,20 +324,22 @@ pub(crate) fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impa
     if let Operation::Members(change) = operation {
         return of_members(view, operation, change);
     }
-    let now = Topology::now(view);
-    let projected = after(view, operation)?;
-    let before = now.could_lead();
-    let left = projected.could_lead();
-    let takes_node = view.nodes.iter().any(|node| node.is_running() && projected.stopped.contains(&node.id));
-    let takes_link = projected.cut.iter().any(|(from, to)| now.passes(*from, *to));
-    // The operation has an impact only if it stops a running node or cuts a working link. Repeating
-    // an active fault does neither.
-    let takes = takes_node || takes_link;
-    let leader = view.leader().filter(|_| takes);
-    let lost = leader.filter(|leader| {
-        projected.stopped.contains(&leader.id) || (before.contains(&leader.id) && !left.contains(&leader.id))
-    });
-    let loses_quorum = takes && left.is_empty();
+    let projected = effect(view, operation)?;
+    let now = Topology::of(view).quorum();
+    let after = projected.applied_to(&now);
+    let before = now.could_lead(Ability::Able);
+    let left = after.could_lead(Ability::Able);
+
+    // A leader whose disk stalls steps down by itself, so only a stop or a cut takes it.
+    let takes = projected.takes_from(&now);
+    let is_taken = |leader: &&NodeView| {
+        let is_cut_off = before.contains(&leader.id) && !left.contains(&leader.id) && projected.stalled.is_empty();
+        takes && (projected.stopped.contains(&leader.id) || is_cut_off)
+    };
+    let lost = view.leader().filter(is_taken);
+
+    // Unknown is not safe.
+    let loses_quorum = takes && after.majority() != Majority::Remains;
     let cluster = safe(&view.name).trim().to_owned();
     let confirmation = match lost {
         None if !loses_quorum => String::new(),
@@ -339,6 +348,11 @@ pub(crate) fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impa
         _ => cluster,
     };
     let taken = before.iter().filter(|id| !left.contains(id)).count();
+    let mut count = format!("{taken} of {} nodes would stop counting toward the majority", view.nodes.len());
+    let in_doubt = after.voters_with(Ability::InDoubt);
+    if loses_quorum && after.majority() == Majority::InDoubt && !in_doubt.is_empty() {
+        count = format!("the majority would depend on {}, whose state is in doubt", format_node_ids(&in_doubt));
+    }
     let target = match (projected.targets.as_slice(), lost) {
         ([], Some(leader)) => format!("links of {}, which leads term {}", leader.id, or_dash(leader.term)),
         ([], None) => links(&projected),
@@ -360,7 +374,7 @@ pub(crate) fn estimate(view: &ClusterView, operation: &Operation) -> Option<Impa
     Some(Impact {
         line: safe(&grammar::print(operation)),
         target,
-        count: format!("{taken} of {} nodes would stop counting toward the majority", view.nodes.len()),
+        count,
         duration,
         loses_leader: lost.is_some(),
         loses_quorum,
@@ -388,7 +402,7 @@ fn of_members(view: &ClusterView, operation: &Operation, change: &MemberOperatio
 }
 
 /// Describes the affected links, counting each direction separately.
-fn links(projected: &Topology<'_>) -> String {
+fn links(projected: &Effect) -> String {
     let touched = if projected.touched.is_empty() { &projected.cut } else { &projected.touched };
     match touched.as_slice() {
         [(from, to)] => format!("the link {from}>{to}"),
@@ -396,27 +410,27 @@ fn links(projected: &Topology<'_>) -> String {
     }
 }
 
-/// Whether adding the `new` rules to the `active` ones leaves no voter with two-way connections to
-/// a majority.
-pub(crate) fn leaves_no_majority(members: &Configuration, active: &[LinkState], new: &[(Links, LinkRule)]) -> bool {
-    let mut rules = Rules::new(members.members(), 0);
-    let active = active.iter().map(|state| (state.links, state.rule));
-    for (links, rule) in active.chain(new.iter().copied()) {
-        rules.set(links, rule);
+/// Whether no majority remains once these rules are added to the faults that stand.
+pub(crate) fn leaves_no_majority(view: &ClusterView, new: &[(Links, LinkRule)]) -> bool {
+    let mut quorum = Topology::of(view).quorum();
+    for (links, rule) in new {
+        for (from, to) in effect(view, &Operation::Link { links: *links, rule: *rule }).map_or_default(|it| it.cut) {
+            quorum.cut(from, to);
+        }
     }
-    let open = |node: NodeId, other: NodeId| other == node || !(rules.is_cut(node, other) || rules.is_cut(other, node));
-    !members.voters().iter().any(|node| members.is_majority(|other| open(*node, other)))
+    quorum.majority() == Majority::Lost
 }
 
 impl ClusterView {
-    /// Whether an injected fault drops all messages from `from` to `to`.
-    pub(crate) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
+    /// Whether an injected rule drops all messages from `from` to `to`. For the true state of a
+    /// link, ask [`Topology`].
+    pub(crate) fn is_cut_by_rule(&self, from: NodeId, to: NodeId) -> bool {
         self.rules_on(from, to).any(LinkRule::stops_all)
     }
 
-    /// Whether neither direction between two nodes is cut. A node is connected to itself.
+    /// Whether an injected rule cuts either direction between two different nodes.
     #[must_use]
-    pub fn are_connected(&self, one: NodeId, other: NodeId) -> bool {
-        one == other || !(self.is_cut(one, other) || self.is_cut(other, one))
+    pub fn is_parted_by_rule(&self, one: NodeId, other: NodeId) -> bool {
+        one != other && (self.is_cut_by_rule(one, other) || self.is_cut_by_rule(other, one))
     }
 }

@@ -1,9 +1,11 @@
 //! Plans the steps of a membership change (thesis 4.1, 4.2.1).
 //!
-//! A change that would leave no majority of running voters is refused unless it is forced. So is one
+//! A change that would leave no majority of running, connected voters is refused unless it is forced. So is one
 //! that would make writes depend on a voter that cannot carry them.
 
-use super::{Advice, ClusterView, MemberOperation, NodeView, RefusalCode, Refused, message};
+use super::topology::Topology;
+use super::topology::quorum::{Ability, Quorum};
+use super::{Advice, ClusterView, MemberOperation, RefusalCode, Refused, message};
 use crate::raft::{ChangeRefusal, Configuration, MemberChange, NodeId};
 
 /// The steps and the result of a membership change.
@@ -20,6 +22,14 @@ pub(crate) struct MemberPlan {
     pub added: Option<NodeId>,
     /// The node that is removed permanently.
     pub removed: Option<NodeId>,
+}
+
+/// Why a change would leave no working majority.
+#[derive(Clone, Copy)]
+enum Obstacle {
+    TooFewRunning { running: usize },
+    TooFewConnected { connected: usize },
+    Hindered { voter: NodeId, hindrance: &'static str },
 }
 
 impl MemberPlan {
@@ -82,52 +92,77 @@ impl MemberPlan {
         Ok(Self { steps, before, after, added, removed })
     }
 
-    /// Whether a voter is running or will be started by this change.
-    fn runs(&self, view: &ClusterView, voter: NodeId) -> bool {
-        self.added == Some(voter) || view.node(voter).is_some_and(NodeView::is_running)
-    }
-
-    /// Returns how many voters beyond a majority can store writes. It is negative if there are too few.
-    fn margin(&self, view: &ClusterView, members: &Configuration) -> isize {
-        let is_able = |voter: &&NodeId| self.runs(view, **voter) && view.hindrance(**voter).is_none();
-        members.voters().iter().filter(is_able).count().cast_signed() - members.majority().cast_signed()
-    }
-
     /// Says why the members would have no working majority after this change, if that is its doing.
-    ///
-    /// A cluster whose disks are full has no such majority to begin with. It may still change its members,
-    /// which is how it gets larger disks, as long as that does not take it further from one.
-    pub(crate) fn describe_lost_majority(&self, view: &ClusterView) -> Option<String> {
+    /// A member that is in doubt counts as working.
+    fn obstacle(&self, view: &ClusterView) -> Option<Obstacle> {
+        let topology = Topology::of(view);
+        let before = topology.quorum();
+        let mut after = before.clone();
+        after.change_members(self.after.clone(), self.added);
+
         let voters = self.after.voters();
         let majority = self.after.majority();
-        let running = voters.iter().filter(|voter| self.runs(view, **voter)).count();
+        let running = voters.len() - after.voters_with(Ability::Absent).len();
         if running < majority {
-            let count = voters.len();
-            return Some(format!(
-                "only {running} of the {count} voters would be running, and a majority is {majority}"
-            ));
+            return Some(Obstacle::TooFewRunning { running });
         }
-        if self.margin(view, &self.after) >= self.margin(view, &self.before).min(0) {
+        let connected = after.largest_group(voters, Ability::Hindered);
+        if connected < majority {
+            return Some(Obstacle::TooFewConnected { connected });
+        }
+
+        // A cluster whose disks are full has no majority to begin with. It may still change its members,
+        // which is how it gets larger disks, as long as that does not take it further from one.
+        let lacks = |quorum: &Quorum, members: &Configuration| {
+            members.majority().saturating_sub(quorum.largest_group(members.voters(), Ability::InDoubt))
+        };
+        if lacks(&after, &self.after) <= lacks(&before, &self.before) {
             return None;
         }
-        let (voter, hindrance) = voters.iter().find_map(|voter| Some((voter, view.hindrance(*voter)?)))?;
-        Some(format!("writes would depend on {voter}, which {}", hindrance.description()))
+        let voter = *after.voters_with(Ability::Hindered).first()?;
+        Some(Obstacle::Hindered { voter, hindrance: topology.hindrance(view.node(voter)?)? })
+    }
+
+    fn describe(&self, obstacle: Obstacle) -> String {
+        let too_few = |count: usize, state: &str| {
+            let (voters, majority) = (self.after.voters().len(), self.after.majority());
+            format!("only {count} of the {voters} voters would be {state}, and a majority is {majority}")
+        };
+        match obstacle {
+            Obstacle::TooFewRunning { running } => too_few(running, "running"),
+            Obstacle::TooFewConnected { connected } => too_few(connected, "connected"),
+            Obstacle::Hindered { voter, hindrance } => format!("writes would depend on {voter}, which {hindrance}"),
+        }
+    }
+
+    pub(crate) fn describe_lost_majority(&self, view: &ClusterView) -> Option<String> {
+        self.obstacle(view).map(|obstacle| self.describe(obstacle))
+    }
+
+    /// Says why removing a member would leave no majority, if the links between the others are the reason.
+    pub(crate) fn describe_missing_links(view: &ClusterView, removed: NodeId) -> Option<String> {
+        let plan = Self::unchecked(view, &MemberOperation::Remove(removed)).ok()?;
+        let obstacle = plan.obstacle(view)?;
+        matches!(obstacle, Obstacle::TooFewConnected { .. }).then(|| plan.describe(obstacle))
     }
 
     fn check(&self, view: &ClusterView, operation: &MemberOperation) -> Result<(), Refused> {
         if self.steps.is_empty() {
             return Ok(());
         }
-        let Some(problem) = self.describe_lost_majority(view) else { return Ok(()) };
-        if view.leader().is_none() {
+        let Some(obstacle) = self.obstacle(view) else { return Ok(()) };
+        if view.known_leader().is_none() {
             return Err(Refused::no_leader());
         }
-        let reason = if self.after.is_majority(|voter| self.runs(view, voter)) {
-            message!["{problem}: repair or replace it first"]
-        } else {
-            let force = Advice::ConsoleCommand(format!("member force {operation}"));
-            let condition = message!["if they are running but unreachable from ", Advice::ThisProgram];
-            message!["{problem}: restart some first, or use ", force, " ", condition]
+
+        let problem = self.describe(obstacle);
+        let reason = match obstacle {
+            Obstacle::Hindered { .. } => message!["{problem}: repair or replace it first"],
+            Obstacle::TooFewConnected { .. } => message!["{problem}: repair their links first; ", Advice::AskWhy],
+            Obstacle::TooFewRunning { .. } => {
+                let force = Advice::ConsoleCommand(format!("member force {operation}"));
+                message!["{problem}: restart some first, or use ", force, " if writes may stop until they are back"]
+            }
         };
         Err(Refused::new(RefusalCode::NotReady, reason))
     }

@@ -82,6 +82,7 @@ pub mod event;
 pub mod exchange;
 mod facts;
 pub(crate) mod faults;
+mod feature;
 mod figures;
 pub mod forecast;
 pub mod grammar;
@@ -109,6 +110,7 @@ pub mod origin;
 mod pace;
 mod pod;
 pub mod policy;
+pub(crate) mod process;
 pub mod projection;
 pub mod provenance;
 mod recent;
@@ -125,6 +127,7 @@ pub mod succession;
 mod tests;
 pub(crate) mod timing;
 pub mod topic;
+pub mod topology;
 pub mod values;
 
 pub use advice::{Advice, Setting};
@@ -137,6 +140,7 @@ pub use data_sample::DataSample;
 pub use engine_info::{EngineInfo, Procedure, Repair};
 pub use event::{ClusterEvent, ClusterEventKind, Ending, OutagePhases, PolledChange};
 pub use faults::{MessagePattern, Rules};
+pub(crate) use feature::Feature;
 pub(crate) use figures::Unit;
 pub use figures::{Figure, Figures};
 pub use forecast::{
@@ -159,7 +163,7 @@ pub use native_report::{Delays, DiskSpace, NativeReport, NodeEnvironment, PeerTr
 pub(crate) use node_view::STALE_AGE;
 pub use node_view::{
     Backlog, ConnectFailure, ConnectionInfo, DatabaseSize, FollowerProgress, IndirectEvidence, LinkTraffic,
-    MemberLabel, NodeReport, NodeView, PeerContact, Polling, ReadProbe, RecentGrowth, SourceStatus, Vitals,
+    MemberLabel, NodeReport, NodeView, PeerContact, PeersHeard, Polling, ReadProbe, RecentGrowth, SourceStatus, Vitals,
 };
 pub(crate) use operation::STALLED;
 pub use operation::{

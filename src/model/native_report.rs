@@ -147,6 +147,9 @@ pub struct Traffic {
     pub rejected: u64,
     /// The connections that sent invalid data. In-process clusters count corrupt messages instead.
     pub malformed: u64,
+    /// For each peer to which the node has no connection, why its last attempt failed.
+    #[serde(skip)]
+    pub dial_errors: BTreeMap<NodeId, String>,
 }
 
 /// The traffic between a node and one peer.

@@ -145,6 +145,18 @@ pub struct Polling {
     /// Whether its disk has been slow at some time. Only a second reading shows whether it still is.
     #[serde(skip)]
     pub has_had_slow_syncs: bool,
+    /// `None` if the engine counts no keepalives.
+    #[serde(skip)]
+    pub peers_heard: Option<PeersHeard>,
+}
+
+/// From how many peers a member has had keepalives lately. The bounds meet once it was watched for long enough.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PeersHeard {
+    pub at_least: usize,
+    pub at_most: usize,
+    /// The time in which the keepalives were counted.
+    pub within: ClusterDuration,
 }
 
 /// The status of one API call that is used to poll a member.

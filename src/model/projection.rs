@@ -58,7 +58,13 @@ fn apply(view: &ClusterView, operation: &Operation) -> Option<ClusterView> {
             }
         }),
         Operation::Restart(target) => change(&mut projected, *target, &|node| {
-            if matches!(node.run_state, RunState::Crashed { .. } | RunState::Halted { .. }) {
+            if matches!(
+                node.run_state,
+                RunState::Crashed { .. } | RunState::Halted { .. } | RunState::Unreachable { .. }
+            ) {
+                if let Some(connection) = &mut node.connection {
+                    connection.failure = None;
+                }
                 node.run_state = RunState::Running;
                 node.role = node.role.and(Some(Role::Follower));
                 node.leader = None;

@@ -13,10 +13,23 @@ pub(crate) const UNREACHABLE: &str =
     "check that {node} is running, and that it and the other nodes can reach each other";
 pub(crate) const FILE_DESCRIPTORS: &str =
     "raise the limit of open files of {node}, and look for a client that leaks connections";
-pub(crate) const RECLAIM: &str = "reclaim space with `raft-tui ctl reclaim --access operator --arm reclaim --confirm CLUSTER`, \
-    where CLUSTER is the name that `status` prints. That deletes old revisions, defragments, and clears any alarm. If it frees too \
-    little, delete keys or raise --quota-backend-bytes. Unless Kubernetes compacts the history, also set \
-    --auto-compaction-retention, or the database fills again";
+macro_rules! reclaim {
+    ($cluster:literal, $explanation:literal) => {
+        concat!(
+            "reclaim space with `raft-tui ctl reclaim --access operator --arm reclaim --confirm ",
+            $cluster,
+            "`",
+            $explanation,
+            ". That deletes old revisions, defragments, and clears any alarm. If it frees too little, delete keys or \
+             raise --quota-backend-bytes. Unless Kubernetes compacts the history, also set \
+             --auto-compaction-retention, or the database fills again"
+        )
+    };
+}
+pub(crate) const RECLAIM: &str = reclaim!("{cluster}", "");
+/// Logs do not show the cluster's name.
+pub(crate) const RECLAIM_UNNAMED: &str =
+    reclaim!("CLUSTER", ", where CLUSTER is the name that it asks for without that flag");
 pub(crate) const REPLACE: &str = "replace it with a new member, starting with its removal";
 /// Follows a forced membership on an engine whose cluster keeps its identity.
 pub(crate) const KEEP_OUT: &str = "Empty the data directory of each lost server before it starts again: with their old \

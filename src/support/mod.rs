@@ -8,6 +8,8 @@ pub(crate) mod authority;
 pub(crate) mod board;
 #[path = "../../tests/it/support/consoles.rs"]
 pub(crate) mod consoles;
+#[path = "../../tests/it/support/fault_pairs.rs"]
+pub(crate) mod fault_pairs;
 #[path = "../../tests/it/support/golden.rs"]
 pub(crate) mod golden;
 pub(crate) mod headless;

@@ -2,7 +2,7 @@
 
 use super::action::BrowseAction;
 use super::state::State;
-use crate::model::{Advice, Hosting, Message};
+use crate::model::{Advice, Feature, Hosting, Message};
 
 pub(crate) fn for_dashboard(state: &State, message: &Message) -> String {
     message.worded(|advice| match advice {
@@ -20,7 +20,7 @@ pub(crate) fn for_dashboard(state: &State, message: &Message) -> String {
 
 /// Whether a member's page has its own account of what happened.
 fn shows_journals(state: &State) -> bool {
-    !state.view.is_polled() && state.view.session.hosting != Hosting::InProcess
+    state.view.has(Feature::Events) && state.view.session.hosting != Hosting::InProcess
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use crate::drill::DrillSettings;
 use crate::drill::hooks::Hooks;
-use crate::model::{ClusterView, Hosting, Operation, SessionMode, impact};
+use crate::model::{ClusterView, Feature, Hosting, Operation, SessionMode, impact};
 use crate::util::text::shell_word;
 
 /// The command-line settings of an attached cluster.
@@ -64,7 +64,7 @@ impl Attachment {
         let nodes = view.nodes.len();
         let flags = match view.session.hosting {
             Hosting::Attached => self.drills.settings.connection_flags.clone(),
-            _ if view.is_polled() => format!("-n {nodes} --engine {}", view.engine.name.to_lowercase()),
+            _ if view.lacks(Feature::Control) => format!("-n {nodes} --engine {}", view.engine.name.to_lowercase()),
             Hosting::Processes => format!("-n {nodes} --processes"),
             Hosting::InProcess => format!("-n {nodes}"),
         };

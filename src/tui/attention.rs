@@ -58,6 +58,6 @@ impl Attention {
 pub(crate) fn title(state: &State) -> String {
     let name = if state.view.name.is_empty() { &state.view.engine.name } else { &state.view.name };
     let (writes, _) = health::verdict_label(&state.view);
-    let members = header::count_members(&state.view).describe(" of ");
+    let members = header::describe_attendance(header::attendance(&state.view), " of ");
     safe(&format!("{}: {writes}, {members}", clip(name, NAME_MAX)))
 }

@@ -5,7 +5,7 @@
 use super::action::{Action, Binding, BrowseAction, Context, Requirement};
 use super::operator_layout;
 use super::state::State;
-use crate::model::{Hosting, Supported};
+use crate::model::{Feature, Hosting, Supported};
 
 /// Returns whether the session supports and allows an action.
 pub(crate) fn check(state: &State, row: &Binding) -> Supported {
@@ -24,10 +24,10 @@ pub(crate) fn works(state: &State, row: &Binding) -> bool {
         }
         (Context::Partition, _) => can(Requirement::Links),
         (Context::Members, _) | (_, Action::Browse(BrowseAction::Members)) => {
-            can(Requirement::Write) && !state.view.is_polled()
+            can(Requirement::Write) && state.view.has(Feature::Control)
         }
         (_, Action::Browse(BrowseAction::Groups)) => state.session.groups().is_some(),
-        (_, Action::Browse(BrowseAction::Clients | BrowseAction::Messages)) => !state.view.is_polled(),
+        (_, Action::Browse(BrowseAction::Clients | BrowseAction::Messages)) => state.view.has(Feature::Entries),
         (_, Action::Browse(BrowseAction::Drills)) => capabilities.crash.is_yes(),
         (_, Action::Browse(BrowseAction::NextEntry | BrowseAction::Motion)) => !operator_layout::applies(&state.view),
         _ => true,
@@ -37,7 +37,7 @@ pub(crate) fn works(state: &State, row: &Binding) -> bool {
 
 /// Returns whether the console runs its own nodes, which the tour and the scenes need.
 pub(crate) fn is_demo(state: &State) -> bool {
-    state.view.session.hosting != Hosting::Attached && !state.view.is_polled() && state.replay.is_none()
+    state.view.session.hosting != Hosting::Attached && state.view.has(Feature::Control) && state.replay.is_none()
 }
 
 /// Says how to get the actions that change an attached cluster, unless the console has them.

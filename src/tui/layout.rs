@@ -11,7 +11,7 @@ use super::operator_layout;
 use super::panels::diagram::placement;
 use super::panels::presentation::active_show;
 use super::state::{InputMode, State};
-use crate::model::{Hosting, NodeView};
+use crate::model::{Feature, Hosting, NodeView};
 
 /// This constant and the next four are minimum terminal sizes, as `(width, height)`. They enable a
 /// single pane, the full dashboard, full borders, the detail panel and the side panels.
@@ -349,7 +349,7 @@ impl Areas {
         }
         if state.layout.shows_diagram {
             let is_cramped = has_popup && body.height.saturating_sub(table_rows(state)) < DIAGRAM_ROWS_ABOVE_POPUP;
-            if fits_diagram_and_table(width, height, state) && !is_cramped && !state.view.is_polled() {
+            if fits_diagram_and_table(width, height, state) && !is_cramped && state.view.has(Feature::Messages) {
                 return self.place_below_diagram(state, has_popup);
             }
             if has_popup {

@@ -11,7 +11,7 @@ use super::layout::{Areas, split_columns, split_rows};
 use super::pane_needs;
 use super::panels::figures;
 use super::state::State;
-use crate::model::{ClusterView, Hosting};
+use crate::model::{ClusterView, Feature, Hosting};
 
 /// The least inner height of the charts. With less, they are one line.
 pub(crate) const CHARTS_MIN: u16 = 12;
@@ -30,7 +30,7 @@ const DIAGRAM_MIN: u16 = 14;
 
 /// Returns whether the cluster gets this layout.
 pub(crate) fn applies(view: &ClusterView) -> bool {
-    view.session.hosting == Hosting::Attached || view.is_polled()
+    view.session.hosting == Hosting::Attached || view.lacks(Feature::Messages)
 }
 
 /// Returns whether the cluster has data for `pane`.

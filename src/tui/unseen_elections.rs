@@ -3,7 +3,7 @@
 
 use super::elements::Tone;
 use super::event_log::{EventLine, EventLog};
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Hosting, PolledChange};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, Feature, Hosting, PolledChange};
 use crate::raft::{EventKind, NodeId, Term};
 use crate::util::time::{ClusterDuration, ClusterTime};
 
@@ -27,7 +27,7 @@ pub(super) struct UnseenElections {
 
 impl UnseenElections {
     pub(super) fn record_view(&mut self, view: &ClusterView, events: &mut EventLog) {
-        if view.session.hosting != Hosting::Attached && !view.is_polled() {
+        if view.session.hosting != Hosting::Attached && view.has(Feature::Events) {
             return;
         }
         if view.running_count() == 0 {

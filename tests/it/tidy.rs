@@ -68,6 +68,7 @@ const PURE: &[&str] = &[
     "model/policy.rs",
     "server/control/access.rs",
     "model/impact.rs",
+    "model/topology/",
     "server/control/leases.rs",
     "server/control/state_parts.rs",
     "server/control/port/requests.rs",

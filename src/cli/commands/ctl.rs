@@ -23,7 +23,7 @@ use crate::machine::{self, CommandSet, PlainText};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
 use crate::model::{
-    Access, Answer, Capabilities, ClusterView, Hosting, MemberPlan, NodeView, Operation, RefusalCode, Refused,
+    Access, Answer, Capabilities, ClusterView, Feature, Hosting, MemberPlan, NodeView, Operation, RefusalCode, Refused,
     RunState, policy,
 };
 use crate::server::control::leases::TTL_MS_MAX;
@@ -357,7 +357,7 @@ pub async fn run(
     let timeout = arguments.endpoints.timeout_or_default();
     let plan = script.parse_for(&session, &arguments.endpoints).await?;
     let needs_view = arguments.dry_run || plan.iter().any(|(_, operation)| needs_whole_view(operation));
-    if needs_view && session.latest().is_polled() {
+    if needs_view && session.latest().lacks(Feature::Streaming) {
         session.settled(timeout).await;
     }
     let view = if needs_view { session.settled_with_leader(timeout).await } else { session.latest() };

@@ -11,9 +11,10 @@ use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
 use crate::diagnosis;
 use crate::diagnosis::report::forecast::ForecastDocument;
-use crate::model::Limits;
 use crate::model::grammar::{self, GrammarError};
 use crate::model::{ClusterView, Operation, Refused};
+use crate::model::{ExpectedWrites, Forecast};
+use crate::model::{Feature, Limits};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 
@@ -54,15 +55,21 @@ pub(crate) async fn run(
     err: &mut dyn Write,
 ) -> anyhow::Result<Exit> {
     let timeout = arguments.endpoints.timeout_or_default();
-    let is_polled = session.answered(timeout).await.is_polled();
+    let is_polled = session.answered(timeout).await.lacks(Feature::Streaming);
     if is_polled && Observer::new(timeout, Limits::default()).glance(&session).await.is_none() {
         session.settled(timeout).await;
     }
-    let view = session.latest();
+    let mut view = session.latest();
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out(&view).into());
     }
     let operation = arguments.parse(&view)?;
+
+    // An election needs the links between the followers, which take longer to show.
+    let needs_election = |it: Forecast| matches!(it.writes, ExpectedWrites::Wait { .. });
+    if is_polled && diagnosis::forecast(&view, &operation).is_some_and(needs_election) {
+        view = Observer::new(timeout, Limits::default()).complete(&session, view).await;
+    }
     let Some(forecast) = diagnosis::forecast(&view, &operation) else {
         if view.leader().is_none() {
             writeln!(err, "{}", Refused::no_leader())?;

@@ -1,6 +1,7 @@
 //! `raft-tui member` lists the members of a cluster, and passes changes on to `ctl`.
 
 use std::io::Write;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -10,10 +11,14 @@ use super::{Endpoints, Output, OutputArguments};
 use crate::cli::Exit;
 use crate::cli::errors::UnreachableError;
 use crate::diagnosis::report::VERSION;
+use crate::model::topology::Topology;
 use crate::model::{ClusterView, ConnectionInfo, NodeView};
 use crate::session::Session;
 use crate::session::handle::is_reached;
 use crate::util::text::{columns, safe};
+
+/// How long the other replies of a member may take, once it has answered.
+const LAST_REPLY: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug, Args)]
 pub struct MemberArguments {
@@ -115,7 +120,7 @@ impl MemberArguments {
 }
 
 #[derive(Serialize)]
-struct Row {
+pub(crate) struct Row {
     id: String,
     voter: Option<bool>,
     state: &'static str,
@@ -133,7 +138,7 @@ impl Row {
         Self {
             id: node.id.to_string(),
             voter: view.knows_voters().then(|| view.members.is_voter(node.id)),
-            state: node.run_state.name(),
+            state: Topology::of(view).state_name(node),
             role: node.role_name().filter(|_| node.is_running()),
             peer_address: text(|reach| &reach.peer_address),
             control_address: text(|reach| &reach.address),
@@ -156,12 +161,31 @@ impl Row {
     }
 }
 
+fn is_complete(view: &ClusterView) -> bool {
+    let topology = Topology::of(view);
+    let awaits_word = |node: &NodeView| topology.is_state_unknown(node) && node.indirect().peers.is_none();
+    view.knows_voters() && !view.nodes.iter().any(awaits_word)
+}
+
+pub(crate) fn rows(view: &ClusterView) -> Vec<Row> {
+    view.nodes.iter().map(|node| Row::of(view, node)).collect()
+}
+
 pub(crate) async fn list(session: Session, arguments: &CtlArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    let view = session.answered(arguments.endpoints.timeout_or_default()).await;
+    session.answered(arguments.endpoints.timeout_or_default()).await;
+
+    // A member's list, and its word on its peers, can come with a later reply than its state.
+    let _ = tokio::time::timeout(LAST_REPLY, session.view.clone().wait_for(|view| is_complete(view))).await;
+    let view = session.latest();
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out(&view).into());
     }
-    let rows: Vec<_> = view.nodes.iter().map(|node| Row::of(&view, node)).collect();
+    if !view.knows_voters() {
+        let reason = "the membership is unknown: no member that answers has given the list; `raft-tui why` says more";
+        return Err(UnreachableError(reason.to_owned()).into());
+    }
+
+    let rows = rows(&view);
     let document = || serde_json::json!({"version": VERSION, "members": rows});
     match arguments.output.output {
         Output::Table => {

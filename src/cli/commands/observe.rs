@@ -10,7 +10,7 @@ use crate::diagnosis::{self, Diagnosis, Finding, Kind, Severity, Verdict};
 use crate::model::confirmation::Confirmation;
 use crate::model::kind::Trait;
 use crate::model::timing::{CHECK_WATCH, FIRST_LOOK, FIRST_LOOK_EXTRA, SECOND_LOOK, WHY_WATCH};
-use crate::model::{Cause, ClusterView, Limits, NodeView, ReadProbe};
+use crate::model::{Cause, ClusterView, Feature, Limits, NodeView, ReadProbe};
 use crate::session::Session;
 use crate::session::groups::{self, SurveyGroups, SurveyResult};
 use crate::session::handle::is_settled;
@@ -154,7 +154,7 @@ impl Observer {
     /// A polled member that is down is tried rarely, and once more when another one fails. In a rolling
     /// restart it is back by then, so this waits for that attempt before it believes in a stall.
     async fn recheck_absent(self, session: &Session, view: Arc<ClusterView>) -> Arc<ClusterView> {
-        if !view.is_polled() || !matches!(diagnosis::verdict(&view), Verdict::Stalled { .. }) {
+        if view.has(Feature::Streaming) || !matches!(diagnosis::verdict(&view), Verdict::Stalled { .. }) {
             return view;
         }
         sleep(VIEW_INTERVAL).await;
@@ -189,10 +189,10 @@ impl Observer {
         self.complete(session, view).await
     }
 
-    async fn complete(self, session: &Session, mut view: Arc<ClusterView>) -> Arc<ClusterView> {
+    pub(super) async fn complete(self, session: &Session, mut view: Arc<ClusterView>) -> Arc<ClusterView> {
         // The view of an external engine can be incomplete if a load balancer has just switched to
         // another member. Wait for it to settle.
-        if view.is_polled() && !is_settled(&view) {
+        if view.lacks(Feature::Streaming) && !is_settled(&view) {
             let _waiting = Waiting::on("the first readings of all members");
             view = session.settled(self.timeout).await;
         }

@@ -26,6 +26,7 @@ use crate::engine::plan::{
     Concern, Concerns, Effect, Plan, PlanError, PlanRequest, PlannedOperation, Planner, StepOutcome,
 };
 use crate::model::{Access, Limits};
+use crate::model::{ClusterView, MemberPlan, NodeView};
 use crate::util::text::sanitize_str;
 
 pub(crate) const UPGRADE_EXAMPLE: &str = "Examples:
@@ -151,9 +152,15 @@ pub(super) async fn upgrade_check(arguments: &UpgradeCheckArguments, out: &mut d
     })
 }
 
+struct Diagnosed {
+    findings: Vec<Finding>,
+    concerns: Concerns,
+    view: ClusterView,
+}
+
 /// Returns what `why` would find, or `None` if no session can be opened. The planner then reports
 /// the reason itself.
-async fn diagnose(endpoints: &Endpoints, operation: &dyn PlannedOperation) -> Option<(Vec<Finding>, Concerns)> {
+async fn diagnose(endpoints: &Endpoints, operation: &dyn PlannedOperation) -> Option<Diagnosed> {
     let options = SessionOptions { fail_fast: true, ..SessionOptions::default() };
     let (session, _guard) = connect(endpoints, Access::Viewer, options).await.ok()?;
     let observer = Observer::new(endpoints.timeout_or_default(), Limits::default());
@@ -172,7 +179,18 @@ async fn diagnose(endpoints: &Endpoints, operation: &dyn PlannedOperation) -> Op
             concerns.insert(label.native_id.clone(), Concern::AtRisk);
         }
     }
-    Some((diagnosis.findings, concerns))
+    Some(Diagnosed { findings: diagnosis.findings, concerns, view: observation.view })
+}
+
+/// Fails if the voters that stay would not reach each other. The planner sees only each member's health.
+fn check_links(plan: &Plan, view: &ClusterView) -> Result<(), PlanError> {
+    let is_removed =
+        |node: &&NodeView| node.label.as_ref().is_some_and(|it| Some(&it.native_id) == plan.removed.as_ref());
+    let Some(node) = view.nodes.iter().find(is_removed) else { return Ok(()) };
+    match MemberPlan::describe_missing_links(view, node.id) {
+        Some(problem) => Err(PlanError::Refused(format!("{problem}: repair their links first; run `raft-tui why`"))),
+        None => Ok(()),
+    }
 }
 
 /// Plans an operation, and runs its steps until one fails. A dry run only prints the plan.
@@ -187,8 +205,14 @@ pub(super) async fn run(
     let options = target.engine_options(endpoints.timeout)?.ok_or_else(unsupported)?;
     options.dialer.prepare(&options.addresses).await;
     let kube_cluster = route::kube_cluster(&target, endpoints.timeout)?;
-    let (findings, concerns) = diagnose(endpoints, operation).await.unzip();
-    let (mut plan, mut runner) = operation.plan(options, concerns.unwrap_or_default()).await?;
+    let diagnosed = diagnose(endpoints, operation).await;
+    let concerns = diagnosed.as_ref().map_or_default(|diagnosed| diagnosed.concerns.clone());
+    let (mut plan, mut runner) = operation.plan(options, concerns).await?;
+    if let Some(diagnosed) = &diagnosed {
+        check_links(&plan, &diagnosed.view)?;
+    }
+
+    let findings = diagnosed.map(|diagnosed| diagnosed.findings);
     if findings.is_none() {
         plan.notes.push("the cluster could not be diagnosed, so a slow member may be chosen".to_owned());
     }

@@ -16,8 +16,8 @@ use super::{SessionOptions, ShutdownSignal, connect, wait_for_shutdown};
 use crate::cli::errors::{UnreachableError, with_causes};
 use crate::cli::{Exit, stdio};
 use crate::diagnosis;
-use crate::model::Pace;
 use crate::model::{Access, values};
+use crate::model::{Feature, Pace};
 use crate::recording::directory::DirectoryWriter;
 use crate::recording::growing::SAVE_INTERVAL;
 use crate::recording::{DEFAULT_LIMIT_BYTES, Record, SessionRecorder};
@@ -115,7 +115,7 @@ pub(in crate::cli) async fn record(
                 // Keep one view per second, each change of health, and the views around each event.
                 let view = session.latest();
                 let state = Some((view.real_now.periods(VIEW_INTERVAL), diagnosis::stable_summary(&view)));
-                if state == last && is_busy(&view) && !view.is_polled() {
+                if state == last && is_busy(&view) && view.has(Feature::Streaming) {
                     recorder.record_steady(now_ms(), &view, Pace::REAL.to_cluster(VIEW_INTERVAL));
                 } else if state == last {
                     recorder.record_idle(now_ms(), &view);

@@ -193,7 +193,7 @@ fn check_pages(console: &Console) {
     for (from, to) in ids().flat_map(|from| ids().map(move |to| (from, to))).filter(|(from, to)| from != to) {
         let why = diagnosis::diagnose(&view, None).about(&view, Topic::Link { from, to }).message();
         let shown = [links.contains(&format!("{from}→{to}  cut")), why.contains("is cut")];
-        assert_eq!(shown, [view.is_cut(from, to); 2], "{from} to {to}: {why}\n{links}");
+        assert_eq!(shown, [view.is_cut_by_rule(from, to); 2], "{from} to {to}: {why}\n{links}");
     }
     assert!(!links.contains("~ open") && !links.contains("no traffic"), "{links}");
 }

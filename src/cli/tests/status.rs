@@ -58,8 +58,12 @@ pub(super) fn troubled() -> ClusterView {
     let peer = |id, bytes, dropped| PeerTraffic { id: NodeId(id), bytes: Some(bytes), received: 0, dropped };
     let cut = Dropped { by_rule: 40, by_age: 2, ..Dropped::default() };
     let stranger = Dropped::default();
-    let traffic =
-        Traffic { peers: vec![peer(2, (0, 0), stranger), peer(4, (1_200, 96_000), cut)], rejected: 7, malformed: 3 };
+    let traffic = Traffic {
+        peers: vec![peer(2, (0, 0), stranger), peer(4, (1_200, 96_000), cut)],
+        rejected: 7,
+        malformed: 3,
+        ..Traffic::default()
+    };
     change(&mut view.nodes[2], |own| {
         own.traffic = Some(traffic);
         for follower in own.status.peers.iter_mut().filter(|follower| follower.id == NodeId(4)) {

@@ -8,13 +8,14 @@ pub(super) mod score;
 
 use std::time::Duration;
 
-use super::evidence::{Evidence, Presence};
+use super::evidence::Evidence;
 use crate::model::TICK;
 use crate::model::hindrance::Hindrance;
 use crate::model::impact::{self, shortest_election_timeout};
 use crate::model::projection::project;
+use crate::model::topology::Presence;
 use crate::model::{
-    ClusterView, ConnectFailure, EntriesAtRisk, ExpectedWrites, FollowerProgress, Forecast, Hosting, LinkRule,
+    ClusterView, EntriesAtRisk, ExpectedWrites, FollowerProgress, Forecast, Hosting, LinkRule, LinkState, Links,
     NodeView, Operation, RunState,
 };
 use crate::raft::event::ProgressMode;
@@ -49,6 +50,7 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
         return None;
     }
     let now = Evidence::of(view);
+    keep_broken_links(&now, &mut projected);
     let leader = now.leader().filter(|leader| now.is_followed_by_majority(leader));
     if leader.is_none() && matches!(operation, Operation::Members(_) | Operation::Transfer(_)) {
         return None;
@@ -70,6 +72,12 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
         (_, worst) if worst.can_lead.is_empty() => ExpectedWrites::Unsure,
         _ => timers.wait(&operation, leader, &projected),
     };
+
+    // The scenarios follow elections and logs. They promise nothing if no majority is sure to remain.
+    let is_risky = impact::estimate(view, &operation).is_some_and(|impact| impact.loses_quorum);
+    if is_risky && writes != ExpectedWrites::Stop {
+        writes = ExpectedWrites::Unsure;
+    }
     if needs_full_voter(&projected, &can_lead) {
         writes = ExpectedWrites::Stop;
         can_commit.clear();
@@ -104,6 +112,16 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
     })
 }
 
+/// Writes the links that are measured as broken into a projection. What shows them may be the very
+/// member that the operation stops.
+fn keep_broken_links(now: &Evidence<'_>, projected: &mut ClusterView) {
+    for (from, to) in now.view.nodes.iter().flat_map(|from| now.view.nodes.iter().map(|to| (from.id, to.id))) {
+        if from != to && now.is_broken(from, to) {
+            projected.links.push(LinkState { links: Links::One { from, to }, rule: impact::CUT });
+        }
+    }
+}
+
 /// Whether a member is full, and none of `can_lead` reaches a majority that has room.
 fn needs_full_voter(projected: &ClusterView, can_lead: &[NodeId]) -> bool {
     let evidence = Evidence::of(projected);
@@ -111,7 +129,7 @@ fn needs_full_voter(projected: &ClusterView, can_lead: &[NodeId]) -> bool {
     let has_room = |voter: NodeId| !projected.hindrance(voter).is_some_and(Hindrance::is_lack_of_room);
     let is_any_full = !projected.members.members().into_iter().all(has_room);
     let can_write = |leader: &NodeId| {
-        projected.members.is_majority(|voter| runs(voter) && has_room(voter) && projected.are_connected(*leader, voter))
+        projected.members.is_majority(|voter| runs(voter) && has_room(voter) && evidence.are_connected(*leader, voter))
     };
     is_any_full && !can_lead.iter().any(can_write)
 }
@@ -150,10 +168,10 @@ fn reachable_log_positions(now: &Evidence<'_>, projected: &ClusterView) -> Vec<(
     let Some((leader, last)) = now.leader().and_then(|leader| Some((leader, leader.last?))) else { return Vec::new() };
     let keeps_running = projected.node(leader.id).is_some_and(NodeView::is_running);
     let reached = |follower: &FollowerProgress| {
-        if !now.view.are_connected(leader.id, follower.id) {
+        if !now.are_connected(leader.id, follower.id) {
             return None;
         }
-        let has_all = keeps_running && projected.are_connected(leader.id, follower.id);
+        let has_all = keeps_running && Evidence::of(projected).are_connected(leader.id, follower.id);
         let sent = Index(follower.next_index?.0.saturating_sub(1)).min(last.index);
         let sent = if has_all { last.index } else { sent };
         Some((follower.id, LogPosition { index: sent, term: leader.term_at(sent)? }))
@@ -184,12 +202,9 @@ fn best_case(projected: &ClusterView, now: &Evidence<'_>) -> ClusterView {
     });
     best.links.iter_mut().for_each(|link| link.rule = impact::CUT);
     for node in &mut best.nodes {
-        // Its host refuses this console, and its leader hears nothing from it either.
-        let is_silent = now.view.node(node.id).is_some_and(|it| matches!(now.presence(it), Presence::Silent { .. }));
-        if is_silent
-            && matches!(node.run_state, RunState::Unreachable { .. })
-            && node.failure() == Some(ConnectFailure::Refused)
-        {
+        // The projection may lack the leader whose word shows that a member is absent.
+        let is_absent = now.view.node(node.id).is_some_and(|it| it.run_state == node.run_state && now.is_absent(it));
+        if is_absent && matches!(node.run_state, RunState::Unreachable { .. } | RunState::Running) {
             node.run_state = RunState::Paused;
         }
         node.followers.iter_mut().flatten().for_each(|follower| follower.counted = true);
@@ -225,7 +240,7 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
     let lagging = lagging(now);
     let is_missing = |node: &NodeView| {
         let before = now.view.node(node.id).map(|node| now.presence(node));
-        let is_cut_off = now.leader().is_some_and(|leader| !now.view.are_connected(leader.id, node.id));
+        let is_cut_off = now.leader().is_some_and(|leader| !now.are_connected(leader.id, node.id));
         matches!(node.run_state, RunState::Unreachable { .. })
             || lagging.contains(&node.id)
             || projected.hindrance(node.id).is_some_and(|hindrance| hindrance != Hindrance::Quarantined)
@@ -308,7 +323,7 @@ impl Scenario {
         };
         let mut can_commit = Vec::new();
         for node in &projected.nodes {
-            let reaches_leader = can_lead.iter().any(|leader| projected.are_connected(*leader, node.id));
+            let reaches_leader = can_lead.iter().any(|leader| evidence.are_connected(*leader, node.id));
             if reaches_leader && !evidence.presence(node).is_gone() && !node.is_quarantined() {
                 can_commit.push(node.id);
             }
@@ -424,7 +439,8 @@ impl Timers {
         if runs && !projected.members.is_voter(leader.id) {
             return self.transfer_pause();
         }
-        let has_contact = |voter: NodeId| runs && (voter == leader.id || !projected.is_cut(leader.id, voter));
+        let has_contact =
+            |voter: NodeId| runs && (voter == leader.id || !Evidence::of(projected).is_cut(leader.id, voter));
         let quiet = self.shortest.saturating_sub(self.heartbeat);
         if projected.members.is_majority(|voter| !has_contact(voter)) {
             return ExpectedWrites::Wait { min: quiet, max: elect };

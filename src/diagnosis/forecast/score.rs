@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use super::forecast;
-use crate::diagnosis::evidence::{Evidence, Presence};
+use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::verdict::{Verdict, verdict};
 use crate::model::projection::project;
+use crate::model::topology::Presence;
 use crate::model::{
     ClusterEvent, ClusterEventKind, ClusterView, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation,
     ForecastLog, InconclusiveReason, NodeView, ObservedOutcome, Operation, OperationId, PastForecast,
@@ -78,7 +79,7 @@ fn matches_projection(now: &ClusterView, projected: &ClusterView) -> bool {
     let ids = || now.nodes.iter().map(|node| node.id).filter(|node| runs(*node));
     now.members.voters() == projected.members.voters()
         && now.nodes.iter().all(matches_projection)
-        && ids().all(|from| ids().all(|to| now.is_cut(from, to) == projected.is_cut(from, to)))
+        && ids().all(|from| ids().all(|to| now.is_cut_by_rule(from, to) == projected.is_cut_by_rule(from, to)))
 }
 
 impl ForecastTracker {

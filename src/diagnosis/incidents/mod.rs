@@ -3,21 +3,24 @@
 //! The events are dated when things happened, which is before they are certain. The records that the
 //! Timeline and the exports show are made from these events, so all outputs tell the same story.
 
+mod links;
 mod records;
 mod signs;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use self::links::{Pair, Recovery};
 pub(super) use self::records::Records;
 use self::signs::{Key, Sign};
 use super::doubts::Doubts;
 use super::evidence::Evidence;
 use super::finding::Subject;
 use super::kind::{Course, Kind, Resource, Role, Trait};
-use crate::model::{Bound, ClusterEvent, ClusterEventKind, ClusterView, Ending, Hosting, NodeView};
+use crate::model::process::Process;
+use crate::model::{Bound, ClusterEvent, ClusterEventKind, ClusterView, Ending, Feature, Hosting, NodeView};
 use crate::raft::NodeId;
-use crate::util::time::{ClusterDuration, ClusterTime};
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 use crate::util::units::counted;
 
 /// How long a sign that reports or counters give must be present, however early it is dated.
@@ -33,9 +36,6 @@ const HOVER_TIME: ClusterDuration = ClusterDuration::from_secs(60);
 /// lasts for as long as the figures reach back.
 const MEMORY_TIME: ClusterDuration = ClusterDuration::from_secs(600);
 
-/// Start times that differ by less than this many milliseconds are those of one process.
-const START_JITTER_MS: u64 = 1_500;
-
 /// An incident that has begun, and has not ended yet.
 #[derive(Debug)]
 struct Open {
@@ -50,6 +50,8 @@ struct Open {
     absent_since: Option<ClusterTime>,
     /// How often it has come back.
     returns: usize,
+    /// Whether its links have stayed broken or unknown long after its sign was gone.
+    has_outlasted_sign: bool,
 }
 
 /// What is remembered of a member from one view to the next.
@@ -66,7 +68,7 @@ struct Member {
     /// When this console last had no report from it.
     unseen_at: Option<ClusterTime>,
     /// What identifies its process, and when that last reported.
-    process: Option<(u64, ClusterTime)>,
+    process: Option<(Process, ClusterTime)>,
 }
 
 #[derive(Debug, Default)]
@@ -94,6 +96,7 @@ impl IncidentTracker {
             signs.extend(self.sign_of_member(&evidence, node));
         }
         signs.extend(evidence.signs_of(&found));
+        signs.retain_mut(|sign| self.is_news(&evidence, sign));
 
         let present: Vec<_> = signs.iter().map(|sign| sign.key.clone()).collect();
         for sign in signs {
@@ -110,12 +113,25 @@ impl IncidentTracker {
         self.events.push(ClusterEvent { number: 0, at, kind });
     }
 
+    /// Takes the links that other incidents stand for out of a sign. Returns false if it is only
+    /// another wording of those.
+    fn is_news(&self, evidence: &Evidence<'_>, sign: &mut Sign) -> bool {
+        let to_leader = match sign.key.subject {
+            Subject::Member(node) => evidence.leader().map(|leader| Pair::of(leader.id, node)),
+            Subject::Link { from, to } => Some(Pair::of(from, to)),
+            Subject::Cluster | Subject::Endpoint(_) => None,
+        };
+        let Some(link) = to_leader.filter(|link| sign.links.contains(link)) else { return true };
+        for other in self.open.values().filter(|other| other.is_logged && other.sign.key != sign.key) {
+            sign.links.retain(|link| !other.sign.links.contains(link));
+        }
+        sign.links.contains(&link) || self.open.get(&sign.key).is_some_and(|own| own.is_logged)
+    }
+
     fn sign_of_member(&mut self, evidence: &Evidence<'_>, node: &NodeView) -> Option<Sign> {
         let now = evidence.view.now;
         let member = self.members.entry(node.id).or_default();
-        let by_peers = evidence.last_heard(node.id).map(|ago| now.saturating_sub(ago));
-        let by_report = if node.role.is_some() { Some(evidence.reported_at(node)) } else { None };
-        member.last_contact_at = member.last_contact_at.max(by_peers.max(by_report).unwrap_or_default());
+        member.last_contact_at = member.last_contact_at.max(evidence.last_contact_at(node).unwrap_or_default());
         if evidence.view.faults.iter().any(|fault| fault.nodes.contains(&node.id)) {
             member.absent_at = Some(now);
         }
@@ -126,7 +142,10 @@ impl IncidentTracker {
         let mut sign = evidence.absence(node, member.last_contact_at).or_else(|| evidence.lost_contact(node))?;
         // The peers of a polled member have vouched for it until now, but do not say when they last heard it.
         let unseen = self.open.get(&Key { kind: Kind::OnlyHere, ..sign.key.clone() });
-        if sign.kind == Kind::Unreachable && evidence.view.is_polled() && unseen.is_some_and(|open| open.is_logged) {
+        if sign.kind == Kind::Unreachable
+            && evidence.view.lacks(Feature::Streaming)
+            && unseen.is_some_and(|open| open.is_logged)
+        {
             sign.began = now;
             sign.bound = Bound::AtLeast;
         }
@@ -144,14 +163,17 @@ impl IncidentTracker {
         // A run state that is certain replaces another one, with a line of its own.
         let known = self.open.remove(&sign.key).filter(|open| !is_certain || open.sign.kind == sign.kind);
         let mut open = match known {
-            Some(open) if open.is_logged => open,
+            Some(mut open) if open.is_logged => {
+                open.sign.links.append(&mut sign.links);
+                open
+            }
             Some(open) => Open { sign: Sign { began: open.sign.began, bound: open.sign.bound, ..sign }, ..open },
             None => {
                 let is_dated_back = sign.began < now && !sign.kind.is_about_writes();
                 // What was there when the console began to look has begun at some time before. The
                 // first readings take a while.
                 if let Some(since) = self.sight_since.filter(|_| evidence.is_attached()) {
-                    let is_timed = is_dated_back && !evidence.view.is_polled();
+                    let is_timed = is_dated_back && evidence.view.has(Feature::Streaming);
                     if sign.began <= since || (!is_timed && sign.began <= since + QUIET_TIME) {
                         sign.began = sign.began.max(since);
                         sign.bound = Bound::AtLeast;
@@ -166,12 +188,14 @@ impl IncidentTracker {
                     was_hidden: false,
                     absent_since: None,
                     returns: 0,
+                    has_outlasted_sign: false,
                 }
             }
         };
         open.returns += usize::from(open.absent_since.take().is_some());
         open.last_seen = now.saturating_sub(evidence.to_cluster(evidence.newest_report_age.unwrap_or_default()));
         open.was_hidden = false;
+        open.has_outlasted_sign = false;
 
         if !open.is_logged {
             if open.sign.may_be_symptom {
@@ -236,7 +260,7 @@ impl IncidentTracker {
         if !open.is_logged {
             // A polled member has come back before its peers could tell whether they had lost it too.
             let has_lasted = open.sign.wait.is_some() && open.last_seen >= open.sign.began + evidence.silence_limit();
-            if !(is_absence && has_lasted && evidence.view.is_polled() && evidence.is_in_sight(node?)) {
+            if !(is_absence && has_lasted && evidence.view.lacks(Feature::Streaming) && evidence.is_in_sight(node?)) {
                 return None;
             }
             open.is_logged = true;
@@ -247,6 +271,18 @@ impl IncidentTracker {
         }
 
         let absent_since = *open.absent_since.get_or_insert(now);
+
+        // Links are measured less often than roles. Beyond that delay, they date the end themselves.
+        if evidence.recovery_of(&open.sign.links) == Recovery::NotShown {
+            let delay = if evidence.view.has(Feature::Probes) { QUIET_TIME } else { 2 * evidence.settle_time() };
+            open.has_outlasted_sign |= now > absent_since + delay;
+            return Some(open);
+        }
+        if std::mem::take(&mut open.has_outlasted_sign) {
+            open.sign.bound = if open.sign.bound == Bound::AtLeast { Bound::AtLeast } else { Bound::About };
+            return Some(Open { absent_since: Some(now), was_hidden: false, ..open });
+        }
+
         let is_new_process = is_absence && matches!(open.sign.kind, Kind::Down | Kind::Halted);
         let quiet = match node {
             _ if is_absence && open.sign.kind != Kind::Unreachable => ClusterDuration::ZERO,
@@ -283,6 +319,11 @@ impl IncidentTracker {
         let words = if kind.is(Trait::RunState) { open.sign.kind } else { *kind }.row().ended;
         let what = match subject.members().iter().find(|member| view.node(**member).is_none()) {
             Some(member) => format!("{member} was removed, which ended its problem ({})", kind.name()),
+            None if *kind == Kind::LinkDown && evidence.recovery_of(&open.sign.links) == Recovery::CannotShow => {
+                format!(
+                    "the link {subject} may still be down: this engine shows only the leader's links, so its record ends"
+                )
+            }
             None => words.replace("{}", &subject.to_string()),
         };
         let lasted = ended.since(*began);
@@ -314,17 +355,18 @@ impl IncidentTracker {
     }
 
     /// Returns what identifies the process of a member that reports, and when it started, if it says so.
-    fn process_of(&self, evidence: &Evidence<'_>, node: &NodeView) -> Option<(u64, Option<ClusterTime>)> {
+    fn process_of(&self, evidence: &Evidence<'_>, node: &NodeView) -> Option<(Process, Option<ClusterTime>)> {
         if !evidence.is_in_sight(node) {
             return None;
         }
         let Some(polling) = &node.vitals.polling else {
             let started = evidence.reported_at(node).saturating_sub(node.reported_at.since_start());
-            return Some((node.status()?.epoch.0, Some(started)));
+            return Some((Process::of(node)?, Some(started)));
         };
-        let Some(id) = polling.started_unix_ms else {
+        let Some(id) = Process::of(node) else {
             let restarts = &evidence.view.coverage.as_ref()?.restarts;
-            return restarts.iter().find(|(id, _)| *id == node.id).map(|(_, at)| (at.as_millis(), None));
+            let (_, at) = restarts.iter().find(|(id, _)| *id == node.id)?;
+            return Some((Process::Noticed((*at != UnixTime::ZERO).then_some(*at)), None));
         };
         // Counters from before an absence are those of the former process.
         let read_at = evidence.view.now.saturating_sub(polling.counters_age?);
@@ -338,9 +380,7 @@ impl IncidentTracker {
         let now = evidence.view.now;
         let member = self.members.entry(node.id).or_default();
         let Some((former, reported_at)) = member.process.replace((id, evidence.reported_at(node))) else { return };
-        let jitter = if node.vitals.polling.is_some() { START_JITTER_MS } else { 0 };
-        // Until its start time has been read, a member looks like one that has none, and has never restarted.
-        if former.abs_diff(id) <= jitter || (former == 0 && started.is_some()) {
+        if !id.differs_from(former) {
             return;
         }
 

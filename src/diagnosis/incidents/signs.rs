@@ -1,15 +1,20 @@
 //! What one view shows of each incident: whether it is present, since when, and in which words.
 
+use std::collections::BTreeSet;
+
+use super::links::Pair;
 use crate::diagnosis::diagnose::{Diagnosis, is_in_doubt};
-use crate::diagnosis::evidence::{Evidence, Presence, report_age};
+use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::finding::{Finding, Severity, Subject};
 use crate::diagnosis::kind::{Course, Kind, Role, Trait};
-use crate::diagnosis::reasons::links::PROBED_WITHIN;
 use crate::diagnosis::reasons::reason::NodeProblem;
 use crate::diagnosis::reasons::watch_time::PEER_REPORT_TIMEOUT;
 use crate::diagnosis::text::reason::describe_problems;
 use crate::model::timing::SECOND_LOOK;
-use crate::model::{AlarmKind, Bound, ClusterEventKind, ConnectFailure, Hosting, NodeView, RunState};
+use crate::model::topology::Presence;
+use crate::model::topology::links::PROBED_WITHIN;
+use crate::model::topology::report_age;
+use crate::model::{AlarmKind, Bound, ClusterEventKind, ConnectFailure, Feature, Hosting, NodeView, RunState};
 use crate::util::time::{ClusterDuration, ClusterTime};
 
 /// The longest time to connect again, with the time that two readings of counters take.
@@ -35,6 +40,8 @@ pub(super) struct Sign {
     pub wait: Option<ClusterDuration>,
     /// Whether another fault of the same member can look like this.
     pub may_be_symptom: bool,
+    /// The broken links that it stands for. The incident lasts until they work.
+    pub links: BTreeSet<Pair>,
 }
 
 impl Sign {
@@ -46,7 +53,16 @@ impl Sign {
             || kind.is(Trait::Timed)
             || kind == Kind::DiskStuck;
         let wait = Some(ClusterDuration::ZERO);
-        Self { key: Key { subject, kind }, kind, event, began, bound: Bound::Exact, wait, may_be_symptom }
+        Self {
+            key: Key { subject, kind },
+            kind,
+            event,
+            began,
+            bound: Bound::Exact,
+            wait,
+            may_be_symptom,
+            links: BTreeSet::new(),
+        }
     }
 
     /// Returns the event that begins the incident. It says so if its time is not the true beginning.
@@ -90,10 +106,6 @@ impl Evidence<'_> {
         SETTLE_TIME.max(2 * self.max_election_timeout)
     }
 
-    pub(super) fn reported_at(&self, node: &NodeView) -> ClusterTime {
-        self.view.now.saturating_sub(self.to_cluster(report_age(node)))
-    }
-
     /// Whether a member has just said itself that it runs.
     pub(super) fn is_in_sight(&self, node: &NodeView) -> bool {
         let is_recent = report_age(node) < self.stale_after || self.view.stopped;
@@ -103,7 +115,7 @@ impl Evidence<'_> {
     /// Whether the peers of a member have heard from it since this console last did, and still do.
     fn is_vouched_for(&self, node: &NodeView) -> bool {
         let is_up = self.presence(node) == Presence::Up;
-        if self.view.is_polled() {
+        if self.view.lacks(Feature::Probes) {
             return self.is_known() && is_up;
         }
         let Some(heard) = self.last_heard(node.id) else { return false };
@@ -182,7 +194,7 @@ impl Evidence<'_> {
         // The first readings of polled members come before those of their links.
         let is_unread = node.role.is_none() && node.indirect().peers.is_none();
         let is_early = self.view.nodes.iter().any(|peer| peer.is_running() && peer.is_warming_up());
-        self.awaits_peers(node) || (self.view.is_polled() && is_unread && is_early)
+        self.awaits_peers(node) || (self.view.lacks(Feature::Streaming) && is_unread && is_early)
     }
 
     /// Returns the sign of a member that reports, but is out of touch with a working leader.
@@ -204,7 +216,7 @@ impl Evidence<'_> {
             _ => ClusterDuration::ZERO,
         };
         // Polled members count only from when they gave their leader up.
-        let limit = if self.view.is_polled() && node.leader.is_none() {
+        let limit = if self.view.lacks(Feature::Streaming) && node.leader.is_none() {
             ClusterDuration::ZERO
         } else {
             self.max_election_timeout
@@ -232,8 +244,8 @@ impl Evidence<'_> {
         }
         let key = Key { subject: Subject::Member(node.id), kind: Kind::Silent };
         let sign = Sign::new(key.subject.clone(), kind, text, self.view.now.saturating_sub(lasted));
-        let bound = if self.view.is_polled() { Bound::AtLeast } else { Bound::Exact };
-        Some(Sign { key, bound, wait, ..sign })
+        let bound = if self.view.lacks(Feature::Streaming) { Bound::AtLeast } else { Bound::Exact };
+        Some(Sign { key, bound, wait, links: self.broken_pairs(node.id), ..sign })
     }
 
     /// Returns a sign for each finding that the signs of members do not stand for.
@@ -269,19 +281,24 @@ impl Evidence<'_> {
         if matches!(finding.kind, Kind::CatchingUp | Kind::NotServing | Kind::NoData) {
             sign.wait = Some(SECOND_LOOK);
         }
+        // Founders that start at about the same time wait for each other.
+        let is_meeting = |kind: &AlarmKind| matches!(kind, AlarmKind::Meeting { .. });
+        if finding.has_alarm(is_meeting) {
+            sign.wait = Some(self.settle_time());
+        }
         // A firewall that drops one direction looks like a wrong address.
-        let is_address = |kind: &AlarmKind| *kind == AlarmKind::Address;
-        sign.may_be_symptom |= finding.alarm.as_ref().is_some_and(|alarm| is_address(&alarm.kind))
-            || finding
-                .problems
-                .iter()
-                .any(|(_, it)| matches!(it, NodeProblem::Excluded { kind, .. } if is_address(kind)));
+        sign.may_be_symptom |= finding.has_alarm(|kind| *kind == AlarmKind::Address);
         match sign.key.subject {
             // Both directions are one incident.
             Subject::Link { from, to } if finding.kind == Kind::LinkDown => {
                 sign.key.subject = Subject::Link { from: from.min(to), to: from.max(to) };
                 let began = now.saturating_sub(self.closed_for(from, to).unwrap_or_default());
-                Sign { bound: Bound::About, ..Sign::new(sign.key.subject, sign.kind, finding.to_string(), began) }
+                let links = BTreeSet::from([Pair::of(from, to)]);
+                Sign {
+                    bound: Bound::About,
+                    links,
+                    ..Sign::new(sign.key.subject, sign.kind, finding.to_string(), began)
+                }
             }
             // The line is dated at the beginning, so it does not say how long that is ago.
             Subject::Cluster if finding.kind.is_about_writes() => {
@@ -289,14 +306,14 @@ impl Evidence<'_> {
                 let text = finding.text.replacen(&verdict.to_string(), verdict.name(), 1);
                 let lasted = verdict.waited().or_else(|| self.newest_report_age.map(|age| self.to_cluster(age)));
                 let sign = Sign::new(Subject::Cluster, sign.kind, text, now.saturating_sub(lasted.unwrap_or_default()));
-                Sign {
-                    wait: Some(if sign.kind == Kind::WritesUnknown {
-                        2 * self.silence_limit()
-                    } else {
-                        ClusterDuration::ZERO
-                    }),
-                    ..sign
-                }
+                let wait = match sign.kind {
+                    Kind::WritesUnknown => Some(2 * self.silence_limit()),
+                    // The leader's first report may still be on its way.
+                    Kind::WritesSlow if self.is_before_sight(now) => None,
+                    _ if finding.has_alarm(is_meeting) => Some(self.settle_time()),
+                    _ => Some(ClusterDuration::ZERO),
+                };
+                Sign { wait, ..sign }
             }
             _ => sign,
         }

@@ -7,11 +7,6 @@ use crate::model::{AlarmKind, Cause, ConnectFailure, NodeView, Repair, steps};
 use crate::raft::NodeId;
 
 impl Evidence<'_> {
-    /// Whether a member says that it is catching up. A restarted NATS replica may name no leader meanwhile.
-    pub(crate) fn is_copying_from_leader(&self, node: &NodeView) -> bool {
-        self.causes(node).contains(&Cause::CatchingUp)
-    }
-
     /// Returns the problems reported in a member's API responses.
     pub(crate) fn causes(&self, node: &NodeView) -> Vec<Cause> {
         if let Some(ConnectFailure::Reported(cause)) = node.failure() {

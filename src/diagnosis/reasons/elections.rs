@@ -9,7 +9,9 @@ use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::outages::{is_transfer, outage_cause};
 use crate::diagnosis::verdict::{Verdict, verdict};
 use crate::model::journal::unplanned_restarts;
-use crate::model::{ClusterEventKind, ClusterView, FaultKind, Hosting, InjectedKind, OutagePhases, SessionMode};
+use crate::model::{
+    ClusterEventKind, ClusterView, FaultKind, Feature, Hosting, InjectedKind, OutagePhases, SessionMode,
+};
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId, Term};
 use crate::util::time::ClusterDuration;
@@ -91,7 +93,7 @@ impl Evidence<'_> {
         for fault in history.faults() {
             let splits = matches!(fault.kind, FaultKind::Injected(InjectedKind::Partition | InjectedKind::Isolation));
             let stops = matches!(fault.kind, FaultKind::Found(Kind::Down | Kind::Paused));
-            if splits || (stops && (is_owner || !view.is_polled())) {
+            if splits || (stops && (is_owner || view.has(Feature::Events))) {
                 if between.contains(&fault.began) || fault.ended.is_some_and(|ended| between.contains(&ended)) {
                     return true;
                 }

@@ -3,7 +3,8 @@
 //! An entry from an earlier term commits only together with one from the leader's term (§5.4.2).
 
 use super::reason::{NodeProblem, Reason, VoterSet};
-use crate::diagnosis::evidence::{Evidence, Presence, unreachable_problem};
+use crate::diagnosis::evidence::{Evidence, unreachable_problem};
+use crate::model::topology::Presence;
 use crate::model::{Cause, NodeView};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
@@ -74,7 +75,7 @@ impl Evidence<'_> {
                     && self.silence(voter).is_none_or(|silence| silence <= self.max_election_timeout))
         };
         if view.knows_voters() && !view.members.is_majority(reaches) {
-            if view.nodes.iter().all(|node| !self.reaches_majority(node)) {
+            if view.nodes.iter().all(|node| !self.reaches_majority(node.id)) {
                 return self.explain_partition(view.quorum());
             }
             let voters = view.members.weakest(reaches);
@@ -125,11 +126,6 @@ impl Evidence<'_> {
         (ReplicaCount { have, needed, missing: problems }, self.voter_set(voters))
     }
 
-    fn reaches_majority(&self, node: &NodeView) -> bool {
-        let able = |other| self.view.node(other).is_some_and(|other| !self.presence(other).is_gone());
-        able(node.id) && self.view.members.is_majority(|other| able(other) && self.are_connected(node.id, other))
-    }
-
     /// Returns the problem that keeps a node from acknowledging entries up to `index`, which
     /// defaults to the leader's last entry. Returns `None` if the node is up to date.
     pub(crate) fn replication_problem(
@@ -145,7 +141,7 @@ impl Evidence<'_> {
         }
         let directions = [(leader.id, node), (node, leader.id)];
         let directions = directions.into_iter().filter(|(from, to)| from != to);
-        if let Some((from, to)) = directions.clone().find(|(from, to)| view.is_cut(*from, *to)) {
+        if let Some((from, to)) = directions.clone().find(|(from, to)| view.is_cut_by_rule(*from, *to)) {
             return Some(self.cut_problem(from, to));
         }
         let faulty = directions.clone().find_map(|(from, to)| self.link_fault_problem(from, to));

@@ -3,8 +3,8 @@
 
 use super::next_step::NextStep;
 use crate::diagnosis::evidence::Evidence;
-use crate::model::{AlarmKind, Cause, ClusterView, NodeView, Repair};
-use crate::raft::{Index, NodeId, format_node_ids};
+use crate::model::{AlarmKind, Cause, ClusterView, Feature, NodeView, Repair};
+use crate::raft::{NodeId, format_node_ids};
 
 /// Which cluster has more nodes says nothing about which has the data, so this names neither.
 pub(in crate::diagnosis) const SPLIT_STEP: &str = "if an endpoint is listed by mistake, take it out of --endpoints. Otherwise a server was bootstrapped, restored or \
@@ -24,20 +24,6 @@ impl Evidence<'_> {
 
     pub(in crate::diagnosis) fn has_alarm(&self, node: NodeId, kind: &AlarmKind) -> bool {
         self.view.has_alarm(node, kind)
-    }
-
-    pub(crate) fn has_diverged(&self, node: NodeId) -> bool {
-        self.has_alarm(node, &AlarmKind::Diverged { is_outlier: true })
-    }
-
-    /// Returns the last index and the commit index of a polled member whose log ends too early. That is
-    /// normal only while it copies a snapshot. Our own nodes halt or go into quarantine instead.
-    pub(crate) fn lost_entries(&self, node: &NodeView) -> Option<(Index, Index)> {
-        if node.vitals.polling.is_none() || !self.is_reporting(node) || self.is_copying_from_leader(node) {
-            return None;
-        }
-        let (last, commit) = (node.last?.index, node.commit?);
-        (last < commit).then_some((last, commit))
     }
 
     /// Whether a member now belongs to another cluster. Returns false if it is still in contact
@@ -115,5 +101,6 @@ impl Evidence<'_> {
 /// Whether the console polls an endpoint that is not a member of the cluster. Such an endpoint may
 /// belong to another cluster.
 pub(crate) fn endpoints_disagree(view: &ClusterView) -> bool {
-    view.is_polled() && view.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OtherCluster { is_member: false })
+    view.lacks(Feature::Membership)
+        && view.alarms.iter().any(|alarm| alarm.kind == AlarmKind::OtherCluster { is_member: false })
 }

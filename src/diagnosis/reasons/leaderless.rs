@@ -7,6 +7,7 @@
 use super::reason::{NodeProblem, Reason};
 use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::paper_rules;
+use crate::model::Feature;
 use crate::model::history::RECENT_TERMS;
 use crate::model::timing::LEADERLESS_STALL;
 use crate::model::{ConnectFailure, LedTerm, NodeView, RecentActivity};
@@ -59,7 +60,7 @@ impl Evidence<'_> {
         }
         let not_reporting = |voter: &&NodeId| self.view.node(**voter).is_some_and(|node| !self.is_reporting(node));
         let not_reporting: Vec<_> = self.view.members.voters().iter().filter(not_reporting).copied().collect();
-        if self.view.is_polled() && self.is_overdue() {
+        if self.is_overdue() {
             let mut problems = self.broken_links(None);
             if !problems.is_empty() {
                 problems.splice(
@@ -73,9 +74,8 @@ impl Evidence<'_> {
                 .iter()
                 .filter_map(|id| self.view.node(*id))
                 .all(|node| node.failure() == Some(ConnectFailure::Refused) && !self.is_state_unknown(node));
-            if not_reporting.is_empty()
-                || (are_down && self.view.members.is_majority(|voter| !not_reporting.contains(&voter)))
-            {
+            let has_majority = are_down && self.view.members.is_majority(|voter| !not_reporting.contains(&voter));
+            if self.view.lacks(Feature::Events) && (not_reporting.is_empty() || has_majority) {
                 return Reason::NoLeaderUnexplained;
             }
         }
@@ -227,8 +227,8 @@ impl Evidence<'_> {
     }
 
     /// Returns the completely cut links between running voters.
-    fn cut_links(&self) -> Vec<(NodeId, NodeProblem)> {
-        let pairs = self.running_pairs().filter(|(from, to)| self.view.is_cut(*from, *to));
+    pub(super) fn cut_links(&self) -> Vec<(NodeId, NodeProblem)> {
+        let pairs = self.running_pairs().filter(|(from, to)| self.view.is_cut_by_rule(*from, *to));
         pairs.map(|(from, to)| (to, self.cut_problem(from, to))).collect()
     }
 

@@ -9,6 +9,7 @@ mod handovers;
 pub(super) mod integrity;
 mod leaderless;
 pub(super) mod links;
+mod lost_majority;
 mod meeting;
 pub(super) mod next_step;
 mod observations;
@@ -20,19 +21,26 @@ pub(super) mod watch_time;
 
 use self::entries::apply_lag;
 use self::integrity::endpoints_disagree;
-use self::links::connected_groups;
 use self::reason::{NodeProblem, Reason, VoterSet};
-use super::evidence::{Evidence, Presence, tolerated_failures, unreachable_problem};
+use super::evidence::{Evidence, tolerated_failures, unreachable_problem};
+use super::finding::Subject;
 use super::maintenance::is_nearly_full;
 use super::verdict::Verdict;
-use crate::model::{ActiveFault, AlarmKind, Cause, Hosting, NodeView, Operation, RunState, Target, Topic};
+use crate::model::topology::Presence;
+use crate::model::{ActiveFault, AlarmKind, Cause, Feature, Hosting, NodeView, Operation, RunState, Target, Topic};
 use crate::raft::{Index, NodeId, Role};
 use crate::util::time::ClusterDuration;
 
-/// Whether `broken` describes a broken or blocked link, and `problems` already lists a node at
-/// either end of that link.
-fn has_listed_endpoint(problems: &[(NodeId, NodeProblem)], broken: &NodeProblem) -> bool {
-    matches!(broken, NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to } if problems.iter().any(|(node, _)| node == from || node == to))
+/// Whether one of `problems` already accounts for a broken link. A disk, or another link, does not.
+fn is_accounted_for(problems: &[(NodeId, NodeProblem)], link: &Subject) -> bool {
+    let ends = link.members();
+    problems.iter().any(|(node, problem)| match problem {
+        NodeProblem::Disk { .. } => false,
+        NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to } => {
+            ends.contains(from) && ends.contains(to)
+        }
+        _ => ends.contains(node),
+    })
 }
 
 impl Evidence<'_> {
@@ -134,14 +142,13 @@ impl Evidence<'_> {
         };
         let mut problems: Vec<_> = match self.leader() {
             Some(leader) => unable(leader),
-            None if view.is_polled() && self.commit_source().is_some() => {
+            None if view.lacks(Feature::Probes) && self.commit_source().is_some() => {
                 view.nodes.iter().filter_map(|node| Some((node.id, self.presence_problem(node)?))).collect()
             }
             None => Vec::new(),
         };
-        // Skip a broken link if `problems` already lists a node at either end.
         let mut broken = self.broken_links(None);
-        broken.retain(|(_, problem)| !has_listed_endpoint(&problems, problem));
+        broken.retain(|(node, link)| !is_accounted_for(&problems, &link.subject(*node)));
         problems.extend(broken);
         problems.retain(|(node, _)| !self.is_in_other_cluster(*node));
         problems.extend(view.nodes.iter().flat_map(|node| self.symptoms(node)));
@@ -226,7 +233,8 @@ impl Evidence<'_> {
             // alarm may have been defragmented since then.
             let databases = self.reporting().filter_map(|node| Some((node.id, node.vitals.database?)));
             let fullest = databases.max_by_key(|(_, database)| (is_nearly_full(database), database.bytes));
-            let (node, database) = fullest.filter(|_| alarm.kind == AlarmKind::NoSpace && view.is_polled()).unzip();
+            let (node, database) =
+                fullest.filter(|_| alarm.kind == AlarmKind::NoSpace && view.has(Feature::Database)).unzip();
             let lacks = if alarm.kind == AlarmKind::NoSpace { self.describe_lack_of_room() } else { None };
             let text = lacks.unwrap_or_else(|| alarm.text.clone());
             return Reason::BlockedByAlarm {
@@ -274,6 +282,9 @@ impl Evidence<'_> {
             let entries = status.commit.0.saturating_sub(status.applied.0);
             return Reason::NodeBehind { problems: vec![(leader.id, NodeProblem::Applying { entries })] };
         }
+        if let Some(reason) = self.explain_lost_majority() {
+            return reason;
+        }
         match self.leader() {
             Some(leader)
                 if (self.fails_reads(leader) || self.leader_fails_requests() || self.lacks_disk_quorum())
@@ -314,9 +325,8 @@ impl Evidence<'_> {
 
     fn explain_partition(&self, needed: usize) -> Reason {
         let faults: Vec<_> = self.view.faults.iter().map(|fault| fault.text.clone()).collect();
-        let groups = Some(connected_groups(self.view))
-            .filter(|groups| faults.is_empty() && groups.len() > 1)
-            .unwrap_or_default();
+        let groups =
+            Some(self.connected_groups()).filter(|groups| faults.is_empty() && groups.len() > 1).unwrap_or_default();
         Reason::Partitioned { needed, faults, groups, problems: self.inactive_voters() }
     }
 
@@ -482,7 +492,8 @@ impl Evidence<'_> {
     fn explain_fault_tolerance(&self) -> Option<Reason> {
         let leader = self.leader().filter(|_| self.verdict().is_healthy() && self.view.knows_voters())?;
         let spare = tolerated_failures(self.view)?;
-        let is_critical = |node: &NodeId| self.can_acknowledge(leader, *node) && !self.survives(leader, &[*node]);
+        let quorum = self.quorum_under(leader);
+        let is_critical = |node: &NodeId| self.can_acknowledge(leader, *node) && !quorum.survives(&[*node]);
         let voters = self.view.nodes.iter().map(|node| node.id).filter(|node| self.view.members.is_voter(*node));
         let critical = if spare == 0 { voters.filter(is_critical).collect() } else { Vec::new() };
         Some(Reason::FaultTolerance { spare, critical })

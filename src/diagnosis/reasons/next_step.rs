@@ -5,10 +5,14 @@
 
 use super::integrity::SPLIT_STEP;
 use super::reason::{NodeProblem, Reason};
-use crate::diagnosis::evidence::{Evidence, is_lost_by_peers};
+use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::maintenance::is_nearly_full;
 use crate::model::narrate::safe;
-use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, ElectionRules, Figure, NodeView, Repair, RunState};
+use crate::model::topology::members::is_lost_by_peers;
+use crate::model::topology::quorum::Majority;
+use crate::model::{
+    AlarmKind, Cause, ClusterView, ConnectFailure, ElectionRules, Feature, Figure, NodeView, Repair, RunState,
+};
 use crate::model::{Message, message, steps};
 use crate::raft::{NodeId, format_node_ids};
 
@@ -74,6 +78,19 @@ pub(crate) fn pod_step(member: &NodeView) -> Option<NextStep> {
         return None;
     }
     Some(NextStep::new(member.pod()?.step.as_ref()?))
+}
+
+/// Names the other members or links that have the same kind of problem, and so need the same step.
+fn others_alike(problems: &[&(NodeId, NodeProblem)], node: NodeId, problem: &NodeProblem) -> Option<String> {
+    // This step names all the founders itself.
+    if matches!(problem, NodeProblem::Excluded { kind: AlarmKind::Meeting { .. }, .. }) {
+        return None;
+    }
+    let alike = problems.iter().filter(|(_, other)| other.kind() == problem.kind());
+    let mut others: Vec<_> = alike.map(|(id, other)| other.subject(*id)).collect();
+    others.retain(|other| *other != problem.subject(node));
+    let names: Vec<_> = others.iter().map(ToString::to_string).collect();
+    (!names.is_empty()).then(|| names.join(" "))
 }
 
 /// The peers refuse both processes until one of them restarts.
@@ -149,7 +166,7 @@ impl Evidence<'_> {
         match reason {
             _ if is_past => None,
             _ if let Some(step) = self.integrity_step() => Some(step),
-            Reason::BlockedByAlarm { kind: AlarmKind::NoSpace, .. } if !self.view.is_polled() => {
+            Reason::BlockedByAlarm { kind: AlarmKind::NoSpace, .. } if self.view.lacks(Feature::Database) => {
                 let lacks_only_memory = self.members_with_alarm(&AlarmKind::FullDisk).is_empty()
                     && !self.members_with_alarm(&AlarmKind::FullMemory).is_empty();
                 let step =
@@ -240,10 +257,7 @@ impl Evidence<'_> {
             }
             let Some(mut step) = self.step_for(*node, problem) else { continue };
             kinds.push(kind);
-            let others = problems.iter().filter(|(id, other)| id != node && other.kind() == kind);
-            let others = format_node_ids(others.map(|(id, _)| id));
-            let names_all = matches!(problem, NodeProblem::Excluded { kind: AlarmKind::Meeting { .. }, .. });
-            if !others.is_empty() && !names_all {
+            if let Some(others) = others_alike(problems, *node, problem) {
                 step.text.push(format!(" (and likewise {others})"));
             }
             joined = Some(match joined {
@@ -400,9 +414,9 @@ impl Evidence<'_> {
         self.or_logs(&start, if is_lost_by_peers { self.with_leader(node) } else { node.to_string() })
     }
 
-    /// Adds the removal of a member that its peers have lost. That needs a leader.
+    /// Adds the removal of a member that its peers have lost. That needs a leader with a majority.
     fn or_removal(&self, step: NextStep, node: NodeId) -> NextStep {
-        if self.commit_source().is_none() {
+        if self.commit_source().is_none() || self.quorum().majority() == Majority::Lost {
             return step;
         }
         match self.procedure(Repair::Retire, node) {

@@ -2,8 +2,10 @@
 
 use super::next_step::with_address;
 use super::reason::{NodeProblem, Reason};
-use crate::diagnosis::evidence::{Evidence, is_lost_by_peers};
+use crate::diagnosis::evidence::Evidence;
+use crate::diagnosis::text::ASSUMED_LINKS;
 use crate::model::narrate::safe;
+use crate::model::topology::members::is_lost_by_peers;
 use crate::model::{AlarmKind, Cause, NodeView, ReadProbe, RunState};
 use crate::raft::NodeId;
 use crate::util::units::{age, duration};
@@ -14,6 +16,15 @@ impl Evidence<'_> {
         let mut lines = Vec::new();
         if matches!(reason, Reason::Interrupted { .. }) {
             return lines;
+        }
+        if matches!(reason, Reason::FaultTolerance { spare: 1.., .. }) && self.assumes_links() {
+            lines.push(ASSUMED_LINKS.to_owned());
+        }
+        if matches!(reason, Reason::Partitioned { .. }) {
+            let ends = |(node, link): &(NodeId, NodeProblem)| link.subject(*node).members();
+            lines.extend(
+                self.broken_links_of_voters().iter().map(ends).filter_map(|ends| self.dial_error(ends[0], ends[1])),
+            );
         }
         for (node, problem) in reason.problems() {
             lines.extend(self.evidence_of(*node, problem));
@@ -80,6 +91,23 @@ impl Evidence<'_> {
         lines
     }
 
+    /// Quotes why a node cannot connect to a peer, if it says so.
+    fn dial_error(&self, from: NodeId, to: NodeId) -> Option<String> {
+        let error = self.view.node(from)?.native.as_ref()?.traffic.as_ref()?.dial_errors.get(&to)?;
+        Some(format!("{from} cannot connect to {to}: {error}"))
+    }
+
+    /// Gives the same figure of the other members, because disks that they share are all slow at once.
+    fn syncs_of_peers(&self, node: NodeId, is_p99: bool) -> Option<String> {
+        let mut values = Vec::new();
+        for peer in self.reporting().filter(|peer| peer.id != node) {
+            let value = if is_p99 { peer.vitals.sync.p99 } else { peer.vitals.recent_sync };
+            values.extend(value.map(|value| format!("{} on {}", duration(value), peer.id)));
+        }
+        let measure = if is_p99 { "the sync p99 is" } else { "a sync takes" };
+        (!values.is_empty()).then(|| format!("for comparison, {measure} {}", values.join(", ")))
+    }
+
     fn observations(&self, member: &NodeView, problem: &NodeProblem) -> Vec<String> {
         let node = member.id;
         let silence = |from: NodeId, to: NodeId| {
@@ -104,11 +132,13 @@ impl Evidence<'_> {
                 let lost = is_lost_by_peers(member).then(|| format!("the other members have lost contact with {node}"));
                 [Some(format!("{}: {reason}", with_address(member))), silent.or(lost)]
             }
-            (NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to }, _) => [silence(*from, *to), None],
+            (NodeProblem::Broken { from, to } | NodeProblem::Blocked { from, to }, _) => {
+                [silence(*from, *to), self.dial_error(*from, *to)]
+            }
             (NodeProblem::Isolated { leader }, _) => {
                 let links =
                     [(*leader, node), (node, *leader)].into_iter().chain(self.other_broken_links(node, *leader));
-                return links.filter_map(|(from, to)| silence(from, to)).collect();
+                return links.flat_map(|(from, to)| [silence(from, to), self.dial_error(from, to)]).flatten().collect();
             }
             (NodeProblem::DiskStuck { .. }, _) => {
                 let lag = member.commit.zip(member.applied).filter(|(commit, applied)| commit > applied).map(
@@ -124,8 +154,10 @@ impl Evidence<'_> {
                 ]
             }
             (NodeProblem::SlowSync { is_p99: false, .. }, _) => {
-                [member.vitals.sync.p99.map(|p99| format!("the sync p99 of {node} is {}", duration(p99))), None]
+                let own = member.vitals.sync.p99.map(|p99| format!("the sync p99 of {node} is {}", duration(p99)));
+                [own, self.syncs_of_peers(node, false)]
             }
+            (NodeProblem::SlowSync { is_p99: true, .. }, _) => [self.syncs_of_peers(node, true), None],
             (NodeProblem::NotServing, _) => match &member.vitals.read_probe {
                 Some(ReadProbe::Waiting { lasted }) => {
                     [Some(format!("a read through {node} has had no response for {}", age(*lasted))), None]

@@ -57,6 +57,8 @@ impl Evidence<'_> {
         // If this console cannot reach the leader, `commit_source` is a follower. Its address works
         // too, because a follower forwards requests to the leader.
         values.push(("{leader_address}", self.commit_source().map(|leader| address(leader).to_owned())));
+        let cluster = if self.view.name.is_empty() { "CLUSTER" } else { &self.view.name };
+        values.push(("{cluster}", Some(cluster.to_owned())));
         let arguments: Vec<_> =
             values.iter().map(|(placeholder, value)| (*placeholder, value.as_deref().and_then(argument))).collect();
         let mut parts = Vec::new();

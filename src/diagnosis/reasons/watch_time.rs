@@ -4,17 +4,21 @@
 use std::time::Duration;
 
 use super::reason::Reason;
-use crate::diagnosis::evidence::{Evidence, Presence};
+use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::verdict::Verdict;
 use crate::model::lag_trend::LAG_MIN;
 use crate::model::timing::{FINDING_LEADER, LEADERLESS_STALL, SLOW_WRITES};
-use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, NodeView, PeerContact};
+use crate::model::topology::Presence;
+use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, Feature, NodeView, PeerContact};
 
 /// How long a member's peers may take to report that they have lost contact with it.
 pub(in crate::diagnosis) const PEER_REPORT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long it may take for a lagging member to either advance or be reported as stuck.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(7);
+
+/// How long it may take to count the keepalives of five members.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The least time that an election of native nodes gets to finish.
 const ELECTION_WAIT_MIN: Duration = Duration::from_secs(1);
@@ -37,7 +41,7 @@ pub(crate) struct Wait {
 pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration) -> Option<Wait> {
     let evidence = Evidence::of(view);
     let timeouts = |timeouts| view.pace.to_real(evidence.timeouts(timeouts));
-    if !view.is_polled() {
+    if view.has(Feature::Streaming) {
         return match evidence.obstacle() {
             Some(Reason::Electing { .. } | Reason::NoLeader { .. } | Reason::LeaderNotReporting { .. }) => {
                 let limit = ELECTION_WAIT_MIN.max(view.pace.to_real(evidence.max_election_timeout));
@@ -72,6 +76,7 @@ pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration)
         _ if may_have_died || evidence.leads_without_majority() => {
             ("the followers to confirm or replace their leader", timeouts(FINDING_LEADER))
         }
+        _ if evidence.is_counting_keepalives() => ("the keepalives between the followers", KEEPALIVE_TIMEOUT),
         _ => return None,
     };
     Some(Wait { what, limit })

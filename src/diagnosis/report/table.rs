@@ -8,7 +8,8 @@ use crate::diagnosis::maintenance::missing_sources;
 use crate::diagnosis::text::summary_with;
 use crate::diagnosis::{self, Diagnosis, Finding, Kind, Presence, presence};
 use crate::model::narrate::safe;
-use crate::model::{ActiveFault, ClusterView, Hosting, NodeView, SafetyVerdict, SessionMode};
+use crate::model::topology::Topology;
+use crate::model::{ActiveFault, ClusterView, Hosting, NodeView, RunState, SafetyVerdict, SessionMode};
 use crate::util::text::{clip, width};
 use crate::util::units::{age, checks, clock, counted, duration, or_dash, percent, size};
 
@@ -146,12 +147,8 @@ fn health_notes(view: &ClusterView, findings: &[Finding]) -> Vec<String> {
 
 fn node_row(view: &ClusterView, node: &NodeView, last: LastColumns) -> [String; 10] {
     let [ninth, tenth] = last.cells(node);
-    let role = match (node.role_name(), presence(view, node)) {
-        (_, silent @ Presence::Silent { .. }) if node.is_running() => silent.name(),
-        (Some(role), _) if node.is_running() => role,
-        (_, up @ Presence::Up) if node.indirect().is_out_of_reach => up.name(),
-        _ => node.run_state.name(),
-    };
+    let state = Topology::of(view).state_name(node);
+    let role = if state == RunState::Running.name() { node.role_name().unwrap_or(state) } else { state };
     [
         node.id.to_string(),
         role.to_owned(),

@@ -11,7 +11,7 @@ use super::finding::FindingDocument;
 use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::group_list::SurveyResult;
 use crate::diagnosis::{Diagnosis, Finding, NextStep, diagnose, standing, unmeasured};
-use crate::model::{ClusterView, Figure, NodeView, Topic, grammar};
+use crate::model::{ClusterView, Feature, Figure, NodeView, Topic, grammar};
 use crate::util::text::safe;
 use crate::util::units::duration;
 
@@ -121,7 +121,7 @@ impl WhyDocument {
             self.evidence.extend(slowest_sync(view));
         }
         self.evidence.extend(coverage::lines(view, findings));
-        if is_sound && view.is_polled() {
+        if is_sound && view.lacks(Feature::Streaming) {
             self.evidence.push("if clients still fail, pass the servers' logs to `raft-tui logs`".to_owned());
         }
 
@@ -192,7 +192,7 @@ fn is_stated(diagnosis: &Diagnosis, finding: &Finding) -> bool {
 
 /// States the time of another engine's syncs, which can slow writes although it is below the threshold.
 fn slowest_sync(view: &ClusterView) -> Option<String> {
-    let running = view.nodes.iter().filter(|node| node.is_running() && view.is_polled());
+    let running = view.nodes.iter().filter(|node| node.is_running() && view.lacks(Feature::Streaming));
     let (slowest, node) = running.filter_map(|node| Some((sync_time(node)?, node.id))).max()?;
     Some(format!("a disk sync takes up to {}, on {node}", duration(slowest)))
 }

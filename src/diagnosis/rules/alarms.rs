@@ -5,7 +5,7 @@ use crate::diagnosis::finding::{Finding, Subject};
 use crate::diagnosis::kind::Kind;
 use crate::diagnosis::reasons::integrity::SPLIT_STEP;
 use crate::diagnosis::reasons::next_step::{NextStep, duplicate_step};
-use crate::model::{Alarm, AlarmKind, Repair};
+use crate::model::{Alarm, AlarmKind, Feature, Repair};
 use crate::raft::NodeId;
 
 fn finding(alarm: &Alarm, kind: Kind, subject: Subject, step: NextStep) -> Finding {
@@ -48,7 +48,7 @@ pub(super) fn of_nodes(evidence: &Evidence<'_>) -> Vec<Finding> {
             AlarmKind::OtherCluster { is_member: true } if !evidence.is_in_other_cluster(about) => {
                 (Kind::Settings, Some(NextStep::new(format!("correct the address of {about} in --endpoints"))))
             }
-            AlarmKind::OtherCluster { is_member: false } if !evidence.view.is_polled() => {
+            AlarmKind::OtherCluster { is_member: false } if evidence.view.has(Feature::Membership) => {
                 (Kind::Split, Some(NextStep::new(SPLIT_STEP)))
             }
             AlarmKind::OtherCluster { .. }

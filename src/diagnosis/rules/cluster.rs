@@ -1,16 +1,17 @@
 //! Finds the problems of the cluster as a whole: its data, elections, versions and membership.
 
 use crate::diagnosis::describe_membership;
-use crate::diagnosis::evidence::{Evidence, Presence};
+use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::finding::{Finding, Severity, Subject};
 use crate::diagnosis::kind::Kind;
 use crate::diagnosis::reasons::elections::flapping;
 use crate::diagnosis::reasons::integrity::endpoints_disagree;
 use crate::diagnosis::reasons::next_step::NextStep;
-use crate::model::Repair;
 use crate::model::coverage::Repeats;
 use crate::model::origin::Replacement;
 use crate::model::timing::SECOND_LOOK;
+use crate::model::topology::Presence;
+use crate::model::{Feature, Repair};
 use crate::util::units::{age, counted};
 
 pub(super) fn replacement(evidence: &Evidence<'_>) -> Vec<Finding> {
@@ -34,7 +35,7 @@ pub(super) fn elections(evidence: &Evidence<'_>) -> Vec<Finding> {
     let text = match (flapping(view), view.coverage.as_ref().and_then(|coverage| coverage.elections)) {
         (Some(times), _) => format!("a leader was elected at least {times} times in the last minute"),
         // The journals of native nodes tell elections from transfers, which the readings cannot.
-        (None, Some(Repeats { times, within })) if view.is_polled() => {
+        (None, Some(Repeats { times, within })) if view.lacks(Feature::Events) => {
             format!("a leader was elected at least {times} times in the last {}", age(within))
         }
         (None, _) => return Vec::new(),
@@ -77,7 +78,7 @@ pub(super) fn voters(evidence: &Evidence<'_>) -> Vec<Finding> {
 
 pub(super) fn member_count(evidence: &Evidence<'_>) -> Vec<Finding> {
     let view = evidence.view;
-    if view.is_polled() && !view.knows_voters() {
+    if view.may_have_unknown_members() {
         let step =
             NextStep::new("list all members in --endpoints, and give a credential that may read the member list");
         let finding = Finding::new(Kind::MembersUnknown, Subject::Cluster, "the membership is unknown", step);
@@ -96,7 +97,7 @@ pub(super) fn member_count(evidence: &Evidence<'_>) -> Vec<Finding> {
             Finding::new(Kind::MemberCount, Subject::Cluster, text, if members < expected { add } else { remove })
         }
         None if view.leader().is_none() => return Vec::new(),
-        None if view.is_polled() && members == 2 && view.members.voters().len() == 2 => {
+        None if view.lacks(Feature::Membership) && members == 2 && view.members.voters().len() == 2 => {
             let text = "2 voters cannot tolerate a failure; if there were more, they have left or been removed";
             Finding::new(Kind::MemberCount, Subject::Cluster, text, add).with_severity(Severity::Note)
         }

@@ -1,13 +1,14 @@
 //! Finds the members that do not take part in Raft as they should.
 
 use super::problems::finding;
-use crate::diagnosis::evidence::{Evidence, Presence, is_up_by_peers};
+use crate::diagnosis::evidence::{Evidence, is_up_by_peers};
 use crate::diagnosis::finding::{Finding, Severity, Subject};
 use crate::diagnosis::kind::{Kind, Resource};
 use crate::diagnosis::maintenance::time_unseen;
 use crate::diagnosis::reasons::next_step::NextStep;
 use crate::diagnosis::reasons::reason::NodeProblem;
 use crate::model::timing::{FINDING_LEADER, SECOND_LOOK};
+use crate::model::topology::Presence;
 use crate::model::{Bounds, Cause, ConnectFailure, NodeView, RunState};
 use crate::util::time::ClusterDuration;
 use crate::util::units::age;
@@ -51,6 +52,9 @@ fn own_problem(evidence: &Evidence<'_>, node: &NodeView) -> Option<NodeProblem> 
     if let Presence::Silent { .. } = evidence.presence(node) {
         return evidence.replication_problem(evidence.leader()?, node.id, None);
     }
+    if evidence.has_stuck_disk(node) {
+        return evidence.blocked_disk_problem(node);
+    }
     matches!(node.run_state, RunState::Starting | RunState::Connecting).then_some(NodeProblem::Starting)
 }
 
@@ -60,7 +64,12 @@ pub(super) fn hidden_from_console(evidence: &Evidence<'_>) -> Vec<Finding> {
     for node in &evidence.view.nodes {
         let RunState::Unreachable { reason, .. } = &node.run_state else { continue };
         let is_expected = !is_up_by_peers(evidence.view, node) && node.failure() != Some(ConnectFailure::Route);
-        if is_expected && evidence.presence(node) == Presence::Up && !evidence.is_in_other_cluster(node.id) {
+        let runs = match evidence.presence(node) {
+            Presence::Up => true,
+            Presence::Silent { .. } => evidence.is_heard_only_by_followers(node),
+            _ => false,
+        };
+        if is_expected && runs && !evidence.is_in_other_cluster(node.id) {
             let text = format!("this console cannot reach {}: {reason}", node.id);
             let finding = Finding::new(Kind::OnlyHere, Subject::Member(node.id), text, evidence.reconnect_step(node));
             found.push(finding.with_evidence(node.pod().map(|pod| pod.summary.clone())));

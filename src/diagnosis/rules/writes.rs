@@ -1,6 +1,6 @@
 //! Reports that writes are slow, stalled or cannot be observed.
 
-use crate::diagnosis::evidence::{Evidence, route_failure};
+use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::finding::{Finding, Severity, Subject};
 use crate::diagnosis::kind::{Kind, Resource, Role};
 use crate::diagnosis::reasons::next_step::NextStep;
@@ -8,6 +8,7 @@ use crate::diagnosis::reasons::reason::{NodeProblem, Reason};
 use crate::diagnosis::verdict::Verdict;
 use crate::model::AlarmKind;
 use crate::model::timing::LEADERLESS_STALL;
+use crate::model::topology::members::route_failure;
 use crate::raft::NodeId;
 use crate::util::time::ClusterDuration;
 
@@ -66,7 +67,7 @@ fn finding(of: &Evidence<'_>, kind: Kind, text: &str, reason: &Reason) -> Findin
     let remedy = of.remedy_for_writes();
     let next_step = if remedy.is_none() { of.next_step(whole) } else { None };
     let step = next_step.unwrap_or_else(|| {
-        let has_lasted = kind == Kind::WritesStalled && of.view.is_polled();
+        let has_lasted = kind == Kind::WritesStalled;
         if remedy.is_some() {
             NextStep::new("undo the fault")
         } else if of.view.is_demo() && kind != Kind::NoSpace {

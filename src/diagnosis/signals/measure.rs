@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::past::{SignalHistory, engine_id, key};
 use super::series::{Measured, State, WINDOW};
-use crate::diagnosis::evidence::is_confirmed_by_peers;
 use crate::model::signal::{Aggregation, Form, Peers, Signal, When};
+use crate::model::topology::members::is_confirmed_by_peers;
 use crate::model::{Cause, ClusterView, ConnectFailure, NodeView, RunState};
 use crate::raft::NodeId;
 use crate::util::time::{ClusterDuration, Span, UnixTime};
@@ -163,6 +163,9 @@ pub(super) fn outcomes(
 ) -> Vec<Outcome> {
     let Some(floor) = floor(signal, view) else { return Vec::new() };
     let values = by_member(signal, &reports(signal, floor, view, past, now), view);
+
+    // Without a leader, the members campaign, wait and time out unequally for no fault of their own.
+    let can_compare = view.known_leader().is_some();
     let mut outcomes = Vec::new();
     for node in &view.nodes {
         let Some(mut measured) = values.get(&node.id).copied() else { continue };
@@ -186,7 +189,8 @@ pub(super) fn outcomes(
             measured.value = least.map_or(0.0, |least| 1.0 - measured.value / least);
             measured.state = if measured.value >= floor { State::Failed } else { State::Passed };
         }
-        if signal.ratio.is_some_and(|ratio| peers.is_none_or(|peers| measured.value < peers * ratio)) {
+        let stands_out = |ratio| can_compare && peers.is_some_and(|peers| measured.value >= peers * ratio);
+        if signal.ratio.is_some_and(|ratio| !stands_out(ratio)) {
             // It does not stand out, but a value above the floor has not passed either.
             measured.state = if measured.state == State::Passed { State::Passed } else { State::Early };
         }

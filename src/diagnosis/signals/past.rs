@@ -8,12 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::measure::is_away;
 use super::series::{Events, GROWTH_WINDOW, Series, WINDOW};
 use crate::model::cluster_view::MEMBERS_MAX;
+use crate::model::process::Process;
 use crate::model::signal::{Reading, Signal, SignalTable};
 use crate::model::{Cause, ClusterView, ConnectFailure, NodeView, RunState};
 use crate::util::time::{UnixTime, millis};
-
-/// The start time that a server reports for one process varies by less than this.
-const START_JITTER: Duration = Duration::from_millis(1_500);
 
 /// The most series of one member, which bounds the file whatever the servers send.
 const SERIES_MAX: usize = 512;
@@ -162,7 +160,7 @@ impl SignalHistory {
             }
             Reading::Started { at_ms, uptime } => {
                 let before = member.start_id.replace(at_ms);
-                if before.is_none_or(|before| Duration::from_millis(before.abs_diff(at_ms)) > START_JITTER) {
+                if before.is_none_or(|before| Process::started_at(at_ms).differs_from(Process::started_at(before))) {
                     if before.is_some() && uptime <= WINDOW {
                         member.note_restart(now);
                     }

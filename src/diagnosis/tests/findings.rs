@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use super::outages::polled;
 use crate::diagnosis::report::why::WhyDocument;
-use crate::diagnosis::{IncidentTracker, Kind, Resource, Severity, diagnose, link};
+use crate::diagnosis::{IncidentTracker, Kind, Resource, Severity, diagnose};
 use crate::model::narrate::describe_event;
+use crate::model::topology::Topology;
 use crate::model::{Alarm, AlarmKind, Cause, ClusterView, Hosting, LinkTraffic, RunState, Topic};
 use crate::raft::{Index, LogPosition, NodeId};
 use crate::support::views::{change, healthy, replacing};
@@ -187,7 +188,7 @@ fn link_is_not_blocked_if_a_long_sync_explains_its_silence() {
     for (sync, is_broken) in [(300_000, true), (8_500_000, false)] {
         let mut view = silent_link(ClusterTime::from_secs(10), ClusterDuration::from_micros(200));
         view.nodes[0].vitals.sync.p99 = Some(Duration::from_micros(sync));
-        assert_eq!(link(&view, NodeId(1), NodeId(3)).is_broken, is_broken);
+        assert_eq!(Topology::of(&view).measured_link(NodeId(1), NodeId(3)).is_broken, is_broken);
     }
 }
 
@@ -197,7 +198,7 @@ fn link_is_not_blocked_if_the_receiver_has_since_begun_to_follow_the_sender() {
         let mut view = silent_link(ClusterTime::from_secs(10), ClusterDuration::from_micros(200));
         view.nodes[2].leader = Some(NodeId(1));
         view.nodes[2].vitals.in_role_for = Some(ClusterDuration::from_micros(following));
-        assert_eq!(link(&view, NodeId(1), NodeId(3)).is_broken, is_broken);
+        assert_eq!(Topology::of(&view).measured_link(NodeId(1), NodeId(3)).is_broken, is_broken);
     }
 }
 

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use crate::diagnosis::{Kind, Reachability, connected_groups, diagnose, link, spare_voters, verdict};
+use crate::diagnosis::{Kind, diagnose, spare_voters, verdict};
 use crate::model::cluster_view::LinkState;
 use crate::model::grammar::parse;
+use crate::model::topology::Topology;
+use crate::model::topology::links::Reachability;
 use crate::model::{ClockOffset, ClusterView, ConnectionInfo, DiskSpace, Hosting, LinkRule, Links, Operation};
 use crate::raft::NodeId;
 use crate::support::probes::{probe, silence};
@@ -43,8 +45,11 @@ fn broken_follower_link_is_reported_while_writes_succeed() {
         explain_topic(&view, "")
     );
     assert_eq!(explain_topic(&view, "n1"), "n1 cannot reach n2 (no fault injected)");
-    assert_eq!(link(&view, N1, N2).reachability, Reachability::Closed { lasted: ClusterDuration::from_secs(9) });
-    assert!(matches!(link(&view, N2, N1).reachability, Reachability::Open { .. }));
+    assert_eq!(
+        Topology::of(&view).measured_link(N1, N2).reachability,
+        Reachability::Closed { lasted: ClusterDuration::from_secs(9) }
+    );
+    assert!(matches!(Topology::of(&view).measured_link(N2, N1).reachability, Reachability::Open { .. }));
     // If the leader fails, the other two nodes cannot elect a new one.
     assert_eq!(spare_voters(&view), 0);
     silence(&mut view, 2, 1, 9_000_000);
@@ -57,7 +62,10 @@ fn link_is_not_broken_if_fault_or_restart_explains_silence() {
     let mut cut = probed();
     silence(&mut cut, 1, 2, 9_000_000);
     cut.links = vec![LinkState { links: Links::One { from: N1, to: N2 }, rule: LinkRule::Cut { kind: None } }];
-    assert!(matches!(link(&cut, N1, N2).reachability, Reachability::Cut) && !link(&cut, N1, N2).is_broken);
+    assert!(
+        matches!(Topology::of(&cut).measured_link(N1, N2).reachability, Reachability::Cut)
+            && !Topology::of(&cut).measured_link(N1, N2).is_broken
+    );
     let explained: [(&str, Change); 5] = [
         ("the sender has restarted in this process", |view| view.nodes[0].environment.links.clear()),
         ("the sender's process has restarted", |view| {
@@ -86,32 +94,35 @@ fn link_is_not_broken_if_fault_or_restart_explains_silence() {
 #[test]
 fn link_without_probes_is_unknown_unless_it_is_in_this_process() {
     let mut view = healthy(3);
-    assert!(matches!(link(&view, N1, N2).reachability, Reachability::Open { .. }));
+    assert!(matches!(Topology::of(&view).measured_link(N1, N2).reachability, Reachability::Open { .. }));
     view.session.hosting = Hosting::Attached;
-    assert_eq!(link(&view, N1, N2).reachability, Reachability::Unknown);
+    assert_eq!(Topology::of(&view).measured_link(N1, N2).reachability, Reachability::Unknown);
     assert_eq!(broken_links(&view), "");
     probe(&mut view);
-    assert_eq!(link(&view, N1, N2).round_trip, Some(ClusterDuration::from_micros(700)));
+    assert_eq!(Topology::of(&view).measured_link(N1, N2).round_trip, Some(ClusterDuration::from_micros(700)));
     // Simulate n1 running an older release that sends no probes.
     view.nodes[0].environment.links.clear();
     view.nodes[1].environment.links.retain(|link| link.peer != N1);
-    assert_eq!((link(&view, N1, N2).reachability, link(&view, N1, N2).round_trip), (Reachability::Unknown, None));
+    assert_eq!(
+        (Topology::of(&view).measured_link(N1, N2).reachability, Topology::of(&view).measured_link(N1, N2).round_trip),
+        (Reachability::Unknown, None)
+    );
 }
 
 #[test]
 fn partition_splits_nodes_into_connected_groups() {
     let mut view = healthy(5);
     probe(&mut view);
-    assert_eq!(connected_groups(&view).len(), 1);
+    assert_eq!(Topology::of(&view).connected_groups().len(), 1);
     let cut = |from: u64, to: u64| LinkState {
         links: Links::Between(NodeId(from), NodeId(to)),
         rule: LinkRule::Cut { kind: None },
     };
     view.links = (1..=2).flat_map(|one| (3..=5).map(move |other| cut(one, other))).collect();
-    assert_eq!(connected_groups(&view), [vec![N1, N2], vec![NodeId(3), NodeId(4), NodeId(5)]]);
+    assert_eq!(Topology::of(&view).connected_groups(), [vec![N1, N2], vec![NodeId(3), NodeId(4), NodeId(5)]]);
     // A single working link joins the two sides into one group.
     view.links.retain(|link| *link != cut(2, 3));
-    assert_eq!(connected_groups(&view).len(), 1);
+    assert_eq!(Topology::of(&view).connected_groups().len(), 1);
 }
 
 #[test]

@@ -28,6 +28,7 @@ pub(super) fn polled(now: ClusterTime, leader: u64, term: u64) -> ClusterView {
             warning: None,
             is_about_setting: false,
             has_had_slow_syncs: false,
+            peers_heard: None,
         });
     }
     view

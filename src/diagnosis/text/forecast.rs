@@ -1,11 +1,13 @@
 //! Formats forecasts and their outcomes, briefly enough for one line of the event log where
 //! possible.
 
+use super::ASSUMED_LINKS;
 use crate::diagnosis::forecast::forecast;
 use crate::model::narrate::safe;
+use crate::model::topology::Topology;
 use crate::model::{
-    ClusterView, EntriesAtRisk, ExpectedWrites, Forecast, ForecastClaim, ForecastEvaluation, ForecastScore, Hosting,
-    InconclusiveReason, NodeView, ObservedOutcome, Operation, PastForecast, RunState, grammar,
+    ClusterView, EntriesAtRisk, ExpectedWrites, Feature, Forecast, ForecastClaim, ForecastEvaluation, ForecastScore,
+    Hosting, InconclusiveReason, NodeView, ObservedOutcome, Operation, PastForecast, RunState, grammar,
 };
 use crate::raft::format_node_ids;
 use crate::util::time::ClusterDuration;
@@ -66,13 +68,16 @@ pub(crate) fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> Stri
     let counts = |node: &NodeView| forecast.can_commit.contains(&node.id);
     let behind = list_nodes(&|node| !counts(node)).filter(|_| !forecast.can_commit.is_empty());
     let silent = list_nodes(&|node| counts(node) && matches!(node.run_state, RunState::Unreachable { .. }));
+    let needs_election = matches!(forecast.writes, ExpectedWrites::Wait { .. });
+    let assumption = (needs_election && Topology::of(view).assumes_links()).then(|| ASSUMED_LINKS.to_owned());
     let parts = [
         Some(brief_forecast(forecast)),
         behind.map(|behind| format!("{behind} will miss new writes")),
         silent.map(|silent| format!("possibly down: {silent}")),
+        assumption,
         forecast.at_risk.as_ref().map(risk),
         forecast.remedy.as_ref().map(|remedy| match remedy {
-            Operation::Restart(node) if view.session.hosting == Hosting::Attached && view.is_polled() => {
+            Operation::Restart(node) if view.session.hosting == Hosting::Attached && view.lacks(Feature::Control) => {
                 format!("this console cannot restart {node}: a service manager may do so within seconds, or else start it on its host")
             }
             Operation::Restart(node) if view.session.hosting == Hosting::Attached && matches!(forecast.operation, Operation::Crash(_)) => {

@@ -7,8 +7,11 @@ use super::diagnose::{Diagnosis, diagnose};
 use super::evidence::{Evidence, count_up};
 use super::verdict::verdict;
 use crate::model::narrate::describe_leader;
-use crate::model::{ClusterView, SafetyVerdict};
+use crate::model::{ClusterView, Feature, SafetyVerdict};
 use crate::util::units::{counted, or_dash};
+
+/// What a statement about a majority adds if it rests on links that nothing shows.
+pub(super) const ASSUMED_LINKS: &str = "this assumes that the followers reach each other, which was not measured";
 
 /// Formats the membership, such as `3 voters` or `2 voters and 1 learner`.
 pub(crate) fn describe_membership(view: &ClusterView) -> String {
@@ -29,7 +32,7 @@ pub fn summary(view: &ClusterView) -> String {
 pub(super) fn summary_with(view: &ClusterView, writes: &str) -> String {
     let evidence = Evidence::of(view);
     let count = match count_up(view) {
-        Some(up) if view.is_polled() && !view.knows_voters() => format!("{up} up of an unknown number of nodes"),
+        Some(up) if view.may_have_unknown_members() => format!("{up} up of an unknown number of nodes"),
         Some(up) => format!("{up} of {} nodes up", view.nodes.len()),
         None if evidence.is_known() => {
             format!("the state of {} is unknown", crate::raft::format_node_ids(&evidence.unknown_members()))
@@ -46,9 +49,7 @@ pub(super) fn summary_with(view: &ClusterView, writes: &str) -> String {
 /// Says who leads and how many members are up and may fail, as far as that is known.
 pub(crate) fn standing(view: &ClusterView) -> String {
     let mut parts = vec![view.leader().map_or_else(|| describe_leader(view), |leader| format!("{} leads", leader.id))];
-    if let Some(up) = count_up(view)
-        && (!view.is_polled() || view.knows_voters())
-    {
+    if let Some(up) = Evidence::of(view).count_known_up() {
         parts.push(format!("{up} of {} up", view.nodes.len()));
     }
     if verdict(view).is_healthy() {
@@ -65,7 +66,7 @@ pub(crate) fn standing(view: &ClusterView) -> String {
 /// Returns a suffix for `safety ok` that says what was checked on a polled cluster. The suffix is
 /// empty for native nodes, where all rules are checked.
 pub(crate) fn safety_scope(view: &ClusterView) -> String {
-    let is_partial = view.is_polled() && view.safety.verdict() == SafetyVerdict::Ok;
+    let is_partial = view.lacks(Feature::Entries) && view.safety.verdict() == SafetyVerdict::Ok;
     if is_partial { " (terms and indices, not data)".to_owned() } else { String::new() }
 }
 

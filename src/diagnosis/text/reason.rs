@@ -13,6 +13,9 @@ use crate::util::units::{age, counted, duration, size};
 /// The maximum number of links listed by name. Longer lists are replaced by a count.
 const LISTED_LINKS_MAX: usize = 4;
 
+/// A write that has waited for longer than this may never end.
+const SLOW_DISK_MAX: ClusterDuration = ClusterDuration::from_secs(5);
+
 /// Describes a group of nodes that have the same problem.
 fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
     let names = format_node_ids(&group.iter().map(|(node, _)| *node).collect::<Vec<_>>());
@@ -88,7 +91,11 @@ fn describe_group(group: &[&(NodeId, NodeProblem)]) -> String {
         Some(NodeProblem::Silent { .. }) => format!("{names} {have} been silent for {}", age(longest_us)),
         Some(NodeProblem::Quarantined) => format!("{names} {are} in quarantine"),
         Some(NodeProblem::Disk { is_stalled, .. }) => {
-            let state = if *is_stalled { "stalled".to_owned() } else { format!("slow ({})", age(longest_us)) };
+            let state = match is_stalled {
+                true => "stalled".to_owned(),
+                false if longest_us > SLOW_DISK_MAX.as_micros() => format!("slow or stalled ({})", age(longest_us)),
+                false => format!("slow ({})", age(longest_us)),
+            };
             format!("the {} of {names} {are} {state}", if is_singular { "disk" } else { "disks" })
         }
         Some(NodeProblem::Snapshot { percent: 0 }) => format!("{names} {are} behind, and waiting for a snapshot"),

@@ -10,7 +10,7 @@ use crate::drill::PACE;
 use crate::drill::spec::condition::Metric;
 use crate::drill::spec::condition::{DrillCondition, TimeQualifier};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
-use crate::model::{ClusterView, TICK, impact};
+use crate::model::{ClusterView, Feature, TICK, impact};
 use crate::util::time::{Span as _, whole_micros};
 use crate::util::units::{counted, duration, or_dash, size};
 
@@ -35,7 +35,7 @@ pub(crate) fn advise(before: &ClusterView, report: &DrillReport) -> Vec<Advice> 
     let timeout = PACE.to_real(TICK * impact::shortest_election_timeout(&before.nodes));
     let mut all = Vec::new();
     // The remaining rules apply only to the settings and features of native nodes.
-    if before.is_polled() {
+    if before.lacks(Feature::Control) {
         return voter_advice(before).into_iter().chain(alert_advice(report)).collect();
     }
     // Skip advice on links and disks if the cluster's clock is slowed down, because such a cluster

@@ -18,8 +18,8 @@ use crate::drill::spec::fault::StepFault;
 use crate::drill::spec::{Drill, names};
 use crate::model::grammar::Grammar;
 use crate::model::{
-    Access, Capabilities, ClusterView, Hosting, LinkRule, MemberOperation, Operation, RunState, Supported, impact,
-    policy,
+    Access, Capabilities, ClusterView, Feature, Hosting, LinkRule, MemberOperation, Operation, RunState, Supported,
+    impact, policy,
 };
 use crate::raft::NodeId;
 use crate::session::NODES_MAX;
@@ -102,7 +102,7 @@ fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabil
         Operation::Link { rule, .. } => !matches!(rule, LinkRule::Cut { .. } | LinkRule::Delay { .. }),
         other => matches!(other, Operation::Members(_)),
     };
-    if is_native_only && view.is_polled() {
+    if is_native_only && view.lacks(Feature::Control) {
         return Some(format!("is not supported in drills on {}", view.engine.name));
     }
     if let Operation::Members(change) = operation
@@ -111,7 +111,7 @@ fn unsupported(operation: &Operation, view: &ClusterView, capabilities: &Capabil
     {
         return Some(format!("needs a new node, which this console cannot start here. {RUNS_ELSEWHERE}"));
     }
-    let elsewhere = if view.is_polled() { "Try the suite `hooks`" } else { RUNS_ELSEWHERE };
+    let elsewhere = if view.lacks(Feature::Control) { "Try the suite `hooks`" } else { RUNS_ELSEWHERE };
     let undo = if impact::is_fault(operation) { impact::undo_all(operation) } else { Vec::new() };
     let mut needed = [(operation, "done")].into_iter().chain(undo.iter().map(|undo| (undo, "undone")));
     needed.find_map(|(needed, action)| match policy::support_for(needed, capabilities) {
@@ -192,7 +192,7 @@ impl Runner<'_> {
         let impossible = self.drill.conditions().find_map(|condition| condition.check(&view).err());
         impossible.map_or(Ok(()), |reason| refused(reason.to_string()))?;
         if view.session.hosting == Hosting::Attached
-            && !view.is_polled()
+            && view.has(Feature::Control)
             && let Some(reason) = view.session.arm_error(self.setup.access())
         {
             return refused(reason);

@@ -10,7 +10,8 @@ use super::timeline::Noticed;
 use crate::diagnosis::{self, Presence};
 use crate::drill::spec::election_timeout;
 use crate::drill::verify::evaluate::majority_leader;
-use crate::drill::verify::proof::{FaultClaim, Process};
+use crate::drill::verify::proof::FaultClaim;
+use crate::model::process::Process;
 use crate::model::{AlarmKind, ClusterView, ConnectFailure, Hosting, Links, NodeView, Operation, RunState, impact};
 use crate::raft::NodeId;
 
@@ -258,7 +259,7 @@ impl FailureMonitor {
         for node in self.watched.keys().filter_map(|id| view.node(*id)) {
             let is_spared = !expected.targets.contains(&leader.id) && !expected.targets.contains(&node.id);
             let is_silent = matches!(diagnosis::presence(view, node), Presence::Silent { .. });
-            if is_spared && is_silent && view.are_connected(leader.id, node.id) {
+            if is_spared && is_silent && !view.is_parted_by_rule(leader.id, node.id) {
                 let text = format!("{} stopped responding to the leader, which is not part of the drill", node.id);
                 return Some(Symptom { node: Some(node.id), text, grace: SILENCE_GRACE });
             }

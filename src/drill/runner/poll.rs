@@ -16,7 +16,7 @@ use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::report::{DrillReport, SafetyCoverage};
 use crate::drill::verify::evaluate::Sample;
 use crate::drill::verify::watch::{ConditionWatch, MAX_GAP};
-use crate::model::{ClusterEventKind, ClusterView, NodeView};
+use crate::model::{ClusterEventKind, ClusterView, Feature, NodeView};
 use crate::raft::EventKind;
 use crate::safety::live::SafetyVerdict;
 use crate::util::time::RealTime;
@@ -110,7 +110,7 @@ impl Runner<'_> {
     pub(super) async fn fresh_view(&mut self) -> Result<Arc<ClusterView>, Finding> {
         let session = self.session.clone();
         let request_timeout = self.settings.request_timeout;
-        if !session.latest().is_polled() {
+        if session.latest().has(Feature::Streaming) {
             return Ok(session.status(request_timeout).await);
         }
         let since = session.latest().real_now + COUNTERS_LAG;

@@ -11,7 +11,7 @@ use super::{Runner, STEADY_STATE_TIMEOUT};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
 use crate::drill::verify::proof::{FaultClaim, Measurements, take_readings};
 use crate::drill::verify::watch::{ConditionStatus, ConditionWatch};
-use crate::model::Hosting;
+use crate::model::{Feature, Hosting};
 use crate::util::units::duration;
 
 /// The duration of each measurement that checks whether a fault has healed. It exceeds the
@@ -151,7 +151,7 @@ impl Runner<'_> {
                 return Some(format!("{id} has not reported since"));
             }
             // Some engines drop a dead member, and make it a voter again only after a while.
-            if view.is_polled() && view.session.hosting == Hosting::Attached {
+            if view.lacks(Feature::Streaming) && view.session.hosting == Hosting::Attached {
                 if self.before.members.is_voter(*id) && !view.members.is_voter(*id) {
                     return Some(format!("{id} is not a voter yet"));
                 }

@@ -14,7 +14,7 @@ use crate::drill::spec::Step;
 use crate::drill::verify::evaluate::highest_term;
 use crate::drill::verify::proof::FaultProof;
 use crate::drill::verify::watch::{ConditionStatus, ConditionWatch};
-use crate::model::{ClusterView, ForecastEvaluation, OutagePhases, PastForecast, grammar};
+use crate::model::{ClusterView, Feature, ForecastEvaluation, OutagePhases, PastForecast, grammar};
 
 /// An outage that was estimated by polling may exceed the clients' wait by this much.
 const POLLING_ERROR: Duration = Duration::from_millis(500);
@@ -87,7 +87,7 @@ impl Runner<'_> {
     /// its estimate counts only if the clients confirm it.
     fn write_outage(&self, view: &ClusterView, clients_waited: Measured<Duration>) -> Option<OutagePhases> {
         let outage = self.stats.write_outage(view)?;
-        if view.is_polled() && real_duration(outage) > clients_waited.lower_bound()? + POLLING_ERROR {
+        if view.lacks(Feature::Streaming) && real_duration(outage) > clients_waited.lower_bound()? + POLLING_ERROR {
             return None;
         }
         Some(outage)

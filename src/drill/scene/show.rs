@@ -18,7 +18,7 @@ use crate::drill::spec::names;
 use crate::drill::verify::evaluate::{Fact, Sample, StepContext, highest_term, majority_leader};
 use crate::drill::verify::watch::ConditionWatch;
 use crate::model::grammar::Grammar;
-use crate::model::{Answer, ClusterView, Operation, OperationId, RunState, Target, impact, narrate};
+use crate::model::{Answer, ClusterView, Feature, Operation, OperationId, RunState, Target, impact, narrate};
 use crate::raft::Index;
 use crate::util::time::RealTime;
 
@@ -291,7 +291,7 @@ impl Show {
                 // is not possible with another engine's servers, which are frozen meanwhile.
                 let is_setup =
                     impact::is_fault(&operation) || matches!(operation, Operation::Heal | Operation::HealLinks(_));
-                if self.has_paused && (!is_setup || view.is_polled()) {
+                if self.has_paused && (!is_setup || view.lacks(Feature::Control)) {
                     self.phase = Phase::Running(done);
                     return Some(self.set_paused(false));
                 }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::drill::PACE;
 use crate::model::grammar::Grammar;
-use crate::model::{ClusterView, NodeView, RunState, impact};
+use crate::model::{ClusterView, Feature, NodeView, RunState, impact};
 use crate::raft::{Configuration, NodeId, Role};
 use crate::session::NODES_MAX;
 use crate::util::time::{ClusterDuration, Span as _};
@@ -136,7 +136,8 @@ pub(crate) fn election_timeout(view: &ClusterView) -> Option<Duration> {
 impl Drill {
     /// Scales the drill's time limits to the cluster, and returns notes for the report.
     pub(crate) fn adapt_to(&mut self, view: &ClusterView) -> Vec<String> {
-        let lacks_pre_vote = view.is_polled() && view.nodes.iter().any(|node| node.vitals.pre_vote == Some(false));
+        let lacks_pre_vote =
+            view.lacks(Feature::Control) && view.nodes.iter().any(|node| node.vitals.pre_vote == Some(false));
         let note = "the members run without pre-vote, so a disconnected follower can cause an election";
         self.scale_to(view).into_iter().chain(lacks_pre_vote.then(|| note.to_owned())).collect()
     }
@@ -145,7 +146,7 @@ impl Drill {
     /// `timed_for`. The factor is the ratio of the two, rounded up to a multiple of 0.5. It
     /// applies to `time_box`, `ttl` and `within`. Returns a note for the report.
     fn scale_to(&mut self, view: &ClusterView) -> Option<String> {
-        let timeout = election_timeout(view).filter(|_| view.is_polled())?;
+        let timeout = election_timeout(view).filter(|_| view.lacks(Feature::Control))?;
         let halves = timeout.micros().saturating_mul(2).div_ceil(self.timed_for?.micros());
         if halves <= 2 {
             return None;

@@ -13,8 +13,9 @@ use crate::diagnosis::entries::{Cell, cell};
 use crate::diagnosis::{self, NodeProblem, Presence};
 use crate::drill::spec::condition::{DrillCondition, Metric, MetricUnit, Operand, Subject};
 use crate::drill::spec::probe::ProbeName;
-use crate::model::Target;
+use crate::model::topology::Topology;
 use crate::model::{ClusterView, NodeView, RunState, Topic};
+use crate::model::{Feature, Target};
 use crate::raft::event::ProgressMode;
 use crate::raft::{Index, NodeId, Role, Term};
 use crate::util::time::Span as _;
@@ -102,7 +103,7 @@ fn is_in_sync(view: &ClusterView, leader: &NodeView, node: &NodeView) -> bool {
     let lag = match follower.and_then(|follower| follower.match_index) {
         Some(last_index) => Some(leader.commit.unwrap_or_default().0.saturating_sub(last_index.0)),
         // Some engines' leaders do not report their followers' progress.
-        None if view.is_polled() && node.leader == Some(leader.id) => view.lag(node),
+        None if view.lacks(Feature::Entries) && node.leader == Some(leader.id) => view.lag(node),
         None => None,
     };
     follower.and_then(|follower| follower.mode).is_none_or(|mode| mode == ProgressMode::Replicate)
@@ -196,7 +197,7 @@ impl Sample<'_> {
             Fact::Removed(id) => view.members.has_removed(*id) && !view.members.is_joint(),
             Fact::Reaches(from, to, expected) => {
                 let both_run = [from, to].iter().all(|id| view.node(**id).is_some_and(NodeView::is_running));
-                (both_run && view.are_connected(*from, *to)) == *expected
+                (both_run && Topology::of(view).are_connected(*from, *to)) == *expected
             }
             Fact::Answer(word) => answer.contains(word),
             Fact::Condition(condition) => self.evaluate(condition).is_some_and(|(holds, _)| holds),

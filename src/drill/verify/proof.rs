@@ -32,13 +32,14 @@ use crate::diagnosis::{self, Presence};
 use crate::drill::PACE;
 use crate::drill::report::measured::per_second;
 use crate::drill::spec::fault::StepFault;
+use crate::model::process::Process;
 use crate::model::{
     ClockRate, ClusterView, HaltReason, LinkMeasurements, LinkRule, Links, NodeView, Operation, ProbeCounts, RunState,
     Target,
 };
 use crate::raft::{Epoch, NodeId};
 use crate::transport::faults::Rules;
-use crate::util::time::{ClusterDuration, ClusterTime, UnixTime, whole_micros};
+use crate::util::time::{ClusterDuration, ClusterTime, whole_micros};
 use crate::util::units::{counted, duration, size};
 
 /// The observable effect that a fault should have.
@@ -66,10 +67,6 @@ pub(crate) enum FaultClaim {
 
 /// The minimum duration needed to verify a degraded link or a skewed clock.
 const MIN_SAMPLING: Duration = Duration::from_secs(3);
-
-/// The tolerance for comparing two readings of a process's start time. A larger difference means
-/// that the process has restarted.
-const START_JITTER: Duration = Duration::from_millis(1_500);
 
 /// A link probe is overdue after this long. Nodes send one probe per second.
 const PROBE_DUE: ClusterDuration = ClusterDuration::from_millis(1_500);
@@ -148,30 +145,6 @@ pub(crate) struct Measurements {
     pub write_waits: BTreeMap<NodeId, Vec<Duration>>,
 }
 
-/// Identifies one run of a node's process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Process {
-    Epoch(Epoch),
-    Started(UnixTime),
-}
-
-impl Process {
-    /// Returns `None` if the node's engine reports no start time.
-    pub(crate) fn of(node: &NodeView) -> Option<Self> {
-        match &node.vitals.polling {
-            Some(polling) => Some(Self::Started(UnixTime::from_millis(polling.started_unix_ms?))),
-            None => Some(Self::Epoch(node.status()?.epoch)),
-        }
-    }
-
-    pub(crate) fn differs_from(self, earlier: Self) -> bool {
-        match (self, earlier) {
-            (Self::Started(one), Self::Started(other)) => one.max(other).since(one.min(other)) > START_JITTER,
-            _ => self != earlier,
-        }
-    }
-}
-
 /// The parts of a node's report that are needed to verify faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Reading {
@@ -180,7 +153,7 @@ pub(crate) struct Reading {
     is_leader: bool,
     /// Whether the node runs an external engine. Such a node reports traffic in bytes instead of
     /// messages, and sends no link probes.
-    is_polled: bool,
+    counts_bytes: bool,
     process: Option<Process>,
     /// Whether the node responds, but is out of contact with the leader.
     is_leaderless: bool,
@@ -210,13 +183,13 @@ impl Reading {
 }
 
 impl Measurements {
-    fn is_polled(&self) -> bool {
-        self.late.values().any(|reading| reading.is_polled)
+    fn counts_bytes(&self) -> bool {
+        self.late.values().any(|reading| reading.counts_bytes)
     }
 
     /// Returns whether the members report their start times and count their traffic.
     fn has_counters(&self) -> bool {
-        !self.is_polled() || self.before.values().any(|reading| reading.process.is_some())
+        !self.counts_bytes() || self.before.values().any(|reading| reading.process.is_some())
     }
 }
 
@@ -249,7 +222,7 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
         let clock = node.reported_at;
         let reading = Reading {
             is_leader: view.leader().is_some_and(|leader| leader.id == node.id),
-            is_polled: polling.is_some(),
+            counts_bytes: polling.is_some(),
             process: Process::of(node),
             is_leaderless: node.is_running() && !node.is_stale() && !node.is_leader() && misses_leader,
             leader: node.leader,
@@ -404,7 +377,7 @@ impl FaultClaim {
             Self::Clock(nodes, rate) => verify_clock_skew(nodes, *rate, measured),
             Self::Damaged(nodes) => verify_disk_corruption(nodes, measured),
             Self::Overload => verify_overload(measured),
-            Self::Degraded(_, LinkRule::Delay { delay_us, .. }) if measured.is_polled() => {
+            Self::Degraded(_, LinkRule::Delay { delay_us, .. }) if measured.counts_bytes() => {
                 verify_client_latency(ClusterDuration::from_micros(*delay_us), measured)
             }
             Self::Degraded(links, LinkRule::Delay { delay_us, jitter_us }) => {
@@ -442,7 +415,7 @@ fn arrived(
 fn verify_cut(links: &[(NodeId, NodeId)], measured: &Measurements) -> FaultProof {
     let mut used = 0;
     let mut before = 0;
-    let (unit, units) = if measured.is_polled() { ("byte", "bytes") } else { ("message", "messages") };
+    let (unit, units) = if measured.counts_bytes() { ("byte", "bytes") } else { ("message", "messages") };
     for link in links {
         let (from, to) = *link;
         match arrived(*link, &measured.early, &measured.late) {
@@ -527,7 +500,7 @@ fn verify_down(nodes: &[NodeId], measured: &Measurements) -> FaultProof {
                 );
                 evidence.push(format!("{node} was down and has restarted ({how})"));
             }
-            Some((after, before)) if before.is_polled && before.process.is_none() && !after.is_down => {
+            Some((after, before)) if before.counts_bytes && before.process.is_none() && !after.is_down => {
                 if !measured.closed.contains(node) {
                     return FaultProof::missing(format!(
                         "{node} was silent, but refused no connection, so it may have kept running"
@@ -566,7 +539,7 @@ fn verify_paused(nodes: &[NodeId], measured: &Measurements) -> FaultProof {
             Some(age) => {
                 return FaultProof::missing(format!("{node} sent a report {} before the fault expired", duration(age)));
             }
-            None if measured.is_polled() && !measured.late.contains_key(node) => {
+            None if measured.counts_bytes() && !measured.late.contains_key(node) => {
                 evidence.push(format!("{node} was silent until the others dropped it from the cluster"));
             }
             // A node in this process has no reports to age, but its peers count its messages.
@@ -851,7 +824,7 @@ impl FaultClaim {
     pub(crate) fn remaining_effect(&self, measured: &Measurements) -> Option<String> {
         match self {
             Self::Cut(links) => links.iter().find_map(|link| still_cut(*link, measured)),
-            Self::Degraded(..) if measured.is_polled() => {
+            Self::Degraded(..) if measured.counts_bytes() => {
                 Some(self.verify(measured)).filter(|item| item.verified).map(|item| item.evidence)
             }
             Self::Degraded(links, rule) => links.iter().find_map(|link| still_degraded(*link, *rule, measured)),
@@ -878,7 +851,7 @@ fn probes_since_undo((from, to): (NodeId, NodeId), measured: &Measurements) -> O
 fn still_cut(link: (NodeId, NodeId), measured: &Measurements) -> Option<String> {
     let (from, to) = link;
     let ends = [measured.late.get(&from).filter(|item| !item.is_down)?, measured.late.get(&to)?];
-    if measured.is_polled() {
+    if measured.counts_bytes() {
         // On an external engine, only links to and from the leader carry traffic. Silence on other
         // links does not indicate a cut.
         if !measured.late.values().any(|reading| reading.is_leader) {

@@ -70,7 +70,7 @@ impl PlannedOperation for EtcdOperation {
 
     fn plan(&self, options: EngineOptions, concerns: Concerns) -> BoxFuture<'_, PlanResult> {
         Box::pin(async move {
-            let (operator, EtcdPlan { cluster, steps, before, after, notes, risk }) =
+            let (operator, EtcdPlan { cluster, steps, before, after, notes, removed, risk }) =
                 EtcdOperator::plan(options, self, concerns).await?;
             let describe = |step: &PlannedStep| StepDescription {
                 text: step.text.clone(),
@@ -89,6 +89,7 @@ impl PlannedOperation for EtcdOperation {
                 after,
                 notes,
                 effect,
+                removed: removed.map(|id| format!("{id:x}")),
                 risk,
                 advice_on_finding: (*self == Self::UpgradeCheck).then_some(WRONG_MEMBERS),
             };

@@ -15,7 +15,8 @@ use crate::engine::polled::limits::{self, check_count, check_member_count};
 use crate::engine::polled::page::Page as _;
 use crate::engine::polled::prometheus::{self, Metrics};
 use crate::engine::polled::reading::{
-    ClusterAlarm, CounterSample, ListedFollower, ListedMember, RaftPosition, SourceError, SourceReading, SyncHistogram,
+    ClusterAlarm, CounterSample, KeepaliveCount, ListedFollower, ListedMember, RaftPosition, SourceError,
+    SourceReading, SyncHistogram,
 };
 use crate::model::cluster_view::MEMBERS_MAX;
 use crate::model::signal::{Reading, Value};
@@ -255,10 +256,14 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     let mut size = None;
     let mut in_use = None;
     let mut has_leader = None;
+    let mut keepalive_bytes = None;
     for sample in prometheus::samples(page) {
-        // etcd counts keepalives under member ID 0. `hex_id` rejects that ID, so they are skipped.
         let peer = |label| hex_id(sample.label(label)?).zip(sample.as_u64());
         match sample.name {
+            // etcd counts the keepalives of all peers under member ID 0.
+            "etcd_network_peer_received_bytes_total" if sample.label("From") == Some("0") => {
+                keepalive_bytes = sample.as_u64();
+            }
             "etcd_network_peer_received_bytes_total" if let Some((from, bytes)) = peer("From") => {
                 traffic.entry(from).or_default().0 = bytes;
             }
@@ -312,11 +317,22 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     counters.uptime_us = uptime_ms.and_then(|ms| ms.checked_mul(1_000));
     counters.syncs = Some(syncs).filter(|syncs| syncs.buckets.last().is_some_and(|(bound, _)| bound.is_infinite()));
     counters.traffic = Some(traffic);
+    counters.keepalives = keepalive_bytes.zip(reading.version.as_deref()).and_then(|(bytes, it)| keepalives(bytes, it));
     // A restarted member that is waiting for a majority serves only its metrics, so derive its role
     // from them.
     reading.position = (has_leader == Some(0))
         .then(|| RaftPosition { reports_leader: true, ..RaftPosition::with_role(Role::Follower) });
     Ok(SourceReading { counters: Some(counters), database: size.map(|bytes| (bytes, in_use)), ..reading })
+}
+
+/// Counts the keepalives in so many bytes. Returns `None` for a release in which they have another size.
+fn keepalives(bytes: u64, version: &str) -> Option<KeepaliveCount> {
+    // A keepalive is an empty Raft message. Since etcd 3.6, that has no empty snapshot in it.
+    let size = if version.starts_with("3.4.") || version.starts_with("3.5.") { 30 } else { 20 };
+
+    // Each peer has two streams, and sends on both three times in their timeout.
+    let count = KeepaliveCount { received: bytes / size, per_round: 2, period_us: STREAM_TIMEOUT_US / 3 };
+    bytes.is_multiple_of(size).then_some(count)
 }
 
 /// Returns a state that would explain why the member's other calls time out.

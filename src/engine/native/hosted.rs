@@ -19,6 +19,7 @@ use crate::server::Timing;
 use crate::server::control::audit::Audit;
 use crate::server::control::port::{ControlConfig, LocalConsole, ServerState};
 use crate::server::host::service::{HostedNode, HostedNodeSpec, Network};
+use crate::session::hub::VIEW_INTERVAL;
 use crate::session::hub::{FaultDuration, HubConfig, RuleChoice};
 use crate::storage::faulty::FaultHandle;
 use crate::transport::clock::ClusterClock;
@@ -113,6 +114,7 @@ pub(super) fn merge_rules(rules: &BTreeMap<NodeId, Rules>, base_rules: Rules) ->
 pub(super) fn hub_config(spec: &Spec, session: u128, commands: &'static dyn CommandSet) -> HubConfig {
     HubConfig {
         session,
+        view_interval: VIEW_INTERVAL,
         access: Access::Chaos,
         fault_duration: FaultDuration::Default,
         client_timeout_ticks: spec.client_timeout_ticks,

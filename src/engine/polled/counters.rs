@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::keepalives::Keepalives;
 use super::reading::{CounterSample, SyncHistogram};
+use crate::model::process::Process;
 use crate::model::{Latency, LinkTraffic};
 use crate::raft::NodeId;
 use crate::util::time::ClusterDuration;
@@ -44,6 +46,7 @@ pub(super) struct Counters {
     pub(super) last_us: u64,
     pub(super) last: CounterSample,
     links: BTreeMap<String, Link>,
+    pub(super) keepalives: Keepalives,
     syncs: VecDeque<(u64, SyncHistogram)>,
     /// When the count of disk syncs was first seen at its current value.
     syncs_unchanged_since_us: u64,
@@ -58,7 +61,17 @@ impl Counters {
         let link = |(received, sent): (u64, u64)| Link { received, sent, ..Self::unused_link(at_us) };
         let links = sample.traffic.iter().flatten().map(|(peer, bytes)| (peer.clone(), link(*bytes))).collect();
         let syncs = sample.syncs.iter().map(|syncs| (at_us, syncs.clone())).collect();
-        Self { first_us: at_us, last_us: at_us, last: sample, links, syncs, syncs_unchanged_since_us: at_us }
+        let mut keepalives = Keepalives::default();
+        keepalives.add(at_us, sample.keepalives);
+        Self {
+            first_us: at_us,
+            last_us: at_us,
+            last: sample,
+            links,
+            keepalives,
+            syncs,
+            syncs_unchanged_since_us: at_us,
+        }
     }
 
     /// Returns a link with zero traffic. It stands in for a peer that is missing from the counters,
@@ -72,8 +85,8 @@ impl Counters {
         let fell = |(peer, (received, _)): (&String, &(u64, u64))| {
             self.links.get(peer).is_some_and(|link| *received < link.received)
         };
-        let moved =
-            sample.started_unix_ms.zip(self.last.started_unix_ms).is_some_and(|(now, was)| now.abs_diff(was) > 1_500);
+        let [now, was] = [sample, &self.last].map(|sample| sample.started_unix_ms.map(Process::started_at));
+        let moved = now.zip(was).is_some_and(|(now, was)| now.differs_from(was));
         moved || sample.traffic.iter().flatten().any(fell)
     }
 
@@ -101,6 +114,7 @@ impl Counters {
         while self.syncs.len() > 2 && self.syncs[0].0 + SYNC_WINDOW_US < at_us {
             self.syncs.pop_front();
         }
+        self.keepalives.add(at_us, sample.keepalives);
         self.last_us = at_us;
         self.last = sample;
     }

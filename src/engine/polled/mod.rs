@@ -38,6 +38,7 @@ pub mod directory;
 mod gzip;
 pub mod http;
 pub mod json;
+mod keepalives;
 pub(super) mod leader_read;
 pub(super) mod limits;
 pub mod log_stream;

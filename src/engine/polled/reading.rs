@@ -196,6 +196,16 @@ pub struct CounterSample {
     pub syncs: Option<SyncHistogram>,
     pub leaders_seen: Option<u64>,
     pub applied: Option<u64>,
+    pub keepalives: Option<KeepaliveCount>,
+}
+
+/// The keepalives that a member has received from all its peers together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeepaliveCount {
+    pub received: u64,
+    /// How many each peer sends in a period.
+    pub per_round: u64,
+    pub period_us: u64,
 }
 
 /// A cumulative histogram of disk syncs.

@@ -1,7 +1,9 @@
 //! Tests for estimating whether an operation costs the leader or the quorum.
 
+use crate::model::Hosting;
 use crate::model::{RunState, grammar, impact};
 use crate::support::views::healthy;
+use crate::util::time::ClusterDuration;
 use crate::util::time::RealTime;
 
 #[test]
@@ -41,6 +43,9 @@ fn forced_removal_without_majority_loses_quorum() {
     let forced = grammar::parse("member force remove n2").expect("the operation should parse");
     assert_eq!(impact::estimate(&view, &forced), None, "two of two run");
     view.nodes[0].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "timed out".into() };
+    assert_eq!(impact::estimate(&view, &forced), None, "the leader still hears from n1");
+    view.nodes[2].followers.as_mut().unwrap()[0].silence = Some(ClusterDuration::from_secs(10));
+    view.session.hosting = Hosting::Attached;
     let impact = impact::estimate(&view, &forced).expect("losing the majority should have an impact");
     assert!(impact.loses_quorum && impact.count.contains("only 1 of the 2 voters"), "{impact:?}");
     assert_eq!(impact.confirmation, view.name.trim());

@@ -110,6 +110,10 @@ fn own_report(own: &mut NativeReport) -> Result<(), ListTooLong> {
     at_most(&recent.refused, LIST_MAX, "votes")?;
     at_most(&recent.led, LIST_MAX, "terms")?;
     at_most(&recent.replaced, LIST_MAX, "entries")?;
+    if let Some(traffic) = &mut own.traffic {
+        traffic.dial_errors.retain(|peer, _| traffic.peers.iter().any(|known| known.id == *peer));
+        traffic.dial_errors.values_mut().for_each(sanitize_message);
+    }
     own.notes.iter_mut().chain(&mut own.status.halted).chain(&mut own.damage).for_each(sanitize_message);
     Ok(())
 }

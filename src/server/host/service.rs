@@ -142,8 +142,11 @@ impl Network for Peers {
             dropped: peer.dropped,
         };
         let listener = self.listener();
+        let peers = self.view();
+        let dial_errors = peers.iter().filter_map(|peer| Some((peer.id, peer.connect_error.clone()?))).collect();
         Traffic {
-            peers: self.view().into_iter().map(peer_traffic).collect(),
+            dial_errors,
+            peers: peers.into_iter().map(peer_traffic).collect(),
             rejected: listener.evicted,
             malformed: listener.malformed,
         }

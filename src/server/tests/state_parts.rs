@@ -89,6 +89,7 @@ fn report(few: &mut impl FnMut() -> u64) -> NativeReport {
         }],
         rejected: few(),
         malformed: few(),
+        ..Traffic::default()
     };
     let notes = (0..few()).map(text).collect();
     NativeReport {

@@ -92,6 +92,12 @@ impl Hub {
         found.extend(states.iter().flat_map(|state| state.alarms.iter().cloned()));
         found.extend(super::divergence::alarms(states, voters));
         found.extend_from_slice(self.analysis.alarms());
+
+        // Founders wait for each other in every start. While the console is starting them, that is no fault.
+        let are_all_alive = self.launcher.nodes().iter().all(|node| self.launcher.is_alive(*node));
+        if self.capabilities.owns_cluster && are_all_alive {
+            found.retain(|alarm| !matches!(alarm.kind, AlarmKind::Meeting { .. }));
+        }
         self.alarms.merge(found, self.real_now(), now)
     }
 }

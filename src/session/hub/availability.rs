@@ -4,6 +4,8 @@
 
 use std::time::Duration;
 
+use crate::model::topology::Topology;
+use crate::model::topology::quorum::Ability;
 use crate::model::{
     Advice, AlarmKind, ClusterView, ConnectFailure, Message, RefusalCode, Refused, RunState, SessionMode, message,
 };
@@ -44,9 +46,9 @@ pub(super) fn cannot_lead(view: &ClusterView) -> Option<String> {
         let first = if down.is_empty() { "thaw" } else { "restart" };
         return Some(format!("{reason}and a majority of {all} is {quorum}: {first} first"));
     }
-    let reaches = |node: NodeId, other: NodeId| up.contains(&other) && view.are_connected(node, other);
-    (!up.iter().any(|node| view.members.is_majority(|other| reaches(*node, other))))
-        .then(|| format!("no node reaches a majority, which is {quorum} of {all}: heal first"))
+    let is_divided = Topology::of(view).quorum().could_lead(Ability::Hindered).is_empty();
+    let has_cuts = view.links.iter().any(|link| link.rule.stops_all());
+    (is_divided && has_cuts).then(|| format!("no node reaches a majority, which is {quorum} of {all}: heal first"))
 }
 
 /// Returns the reason why a node is unavailable. Returns `None` if the node is up or may respond

@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::availability;
+use crate::model::topology::Topology;
 use crate::model::{
     Answer, ClusterView, Condition, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode, message,
 };
@@ -180,7 +181,7 @@ fn working_leader<'a>(view: &ClusterView, reports: &[&'a NodeView]) -> Result<&'
             None => "there is no leader".into(),
         });
     };
-    let reaches = |node: NodeId| view.are_connected(leader.id, node);
+    let reaches = |node: NodeId| Topology::of(view).are_connected(leader.id, node);
     let follows =
         |report: &&&NodeView| report.leader == Some(leader.id) && report.term == leader.term && reaches(report.id);
     let have = reports.iter().filter(follows).count();

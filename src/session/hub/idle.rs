@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::select_all;
 use tokio::sync::mpsc;
 
-use super::{Hub, URGENT_VIEW_INTERVAL, VIEW_INTERVAL};
+use super::{Hub, URGENT_VIEW_INTERVAL};
 use crate::model::{Hosting, Pace, Request};
 use crate::session::analysis;
 use crate::session::handle::has_answered;
@@ -48,7 +48,7 @@ impl Hub {
         }
         let is_quiet =
             view.pace.is_slow() && self.clock.now() >= self.busy_at + IDLE_AFTER && analysis::is_quiet(&view);
-        if is_quiet { QUIET_DEMO_INTERVAL } else { VIEW_INTERVAL }
+        if is_quiet { QUIET_DEMO_INTERVAL } else { self.config.view_interval }
     }
 
     /// If the cluster is idle, returns one future per node. Each future resolves when its node
@@ -87,7 +87,11 @@ impl Hub {
             self.refresh().await;
             self.on_tick();
         }
-        self.nodes.set_report_interval(if self.only_backs_up() { BACKUP_REPORT_INTERVAL } else { VIEW_INTERVAL });
+        self.nodes.set_report_interval(if self.only_backs_up() {
+            BACKUP_REPORT_INTERVAL
+        } else {
+            self.config.view_interval
+        });
         request
     }
 

@@ -267,7 +267,7 @@ impl Hub {
         let FaultSpec { links, disk_delay, clock_rate, nodes: all, .. } = spec.clone();
         let breaks_quorum = {
             let view = self.publisher.latest();
-            impact::leaves_no_majority(&view.members, &view.links, &links)
+            impact::leaves_no_majority(&view, &links)
         };
         let default_ttl = impact::default_ttl(breaks_quorum);
         // In a cluster that the console started, a fault lasts until it is healed.

@@ -14,9 +14,10 @@ use tokio::time::Instant;
 use super::Hub;
 use super::clients::Clients;
 use super::operations::{Progress, StartResult};
+use crate::model::topology::Topology;
 use crate::model::{
-    Advice, Answer, Capabilities, ClusterView, MemberOperation, MemberPlan, Message, OperationId, RefusalCode, Refused,
-    message, narrate,
+    Advice, Answer, Capabilities, ClusterView, Feature, MemberOperation, MemberPlan, Message, OperationId, RefusalCode,
+    Refused, message, narrate,
 };
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{ChangeRefusal, Configuration, Index, MemberChange, NodeId};
@@ -49,8 +50,7 @@ impl Hub {
         let mut plan = plan_change(&view, &self.capabilities, operation)?;
         if let (Some(new), [first, ..]) = (plan.added, plan.steps.as_mut_slice()) {
             self.start_new(new, first)?;
-            let reaches_majority = |node: &NodeId| view.members.is_majority(|voter| view.are_connected(*node, voter));
-            if let Some(neighbor) = view.members.voters().iter().copied().find(reaches_majority) {
+            if let Some(neighbor) = Topology::of(&view).quorum().best_connected() {
                 self.faults.place_beside(new, neighbor);
             }
         }
@@ -110,7 +110,7 @@ pub(super) fn plan_change(
     capabilities: &Capabilities,
     operation: &MemberOperation,
 ) -> Result<MemberPlan, Refused> {
-    if view.is_polled() {
+    if view.lacks(Feature::Control) {
         let reason = if capabilities.owns_cluster {
             "the members of this cluster are fixed: choose their number with --nodes"
         } else {

@@ -86,7 +86,7 @@ use steering::NodeClocks;
 use view::Publisher;
 
 /// The real-time interval at which nodes report their state and the view is updated.
-const VIEW_INTERVAL: Duration = Duration::from_millis(50);
+pub(crate) const VIEW_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The interval between view updates while a status or step request is pending.
 const URGENT_VIEW_INTERVAL: Duration = Duration::from_millis(10);
@@ -125,6 +125,8 @@ pub(crate) struct HubConfig {
     /// Whether to subscribe to node events. One node, preferably the leader, also reports every
     /// applied command.
     pub(crate) follow_events: bool,
+    /// The time between two views, and between two reports of a node.
+    pub(crate) view_interval: Duration,
     /// Whether to read the nodes' journals for events that predate the session.
     pub(crate) reads_journals: bool,
     /// Whether to mask the values of commands in events. `None` masks them unless the cluster is
@@ -188,7 +190,7 @@ impl Hub {
         let started = clock.now();
         let journals = Journals::new(&*clock);
         let addresses = launcher.addresses();
-        let interval_ms = VIEW_INTERVAL.as_millis() as u32;
+        let interval_ms = config.view_interval.as_millis() as u32;
         let detail = if config.is_client {
             SubscriptionLevel::Leadership
         } else if config.follow_events {

@@ -18,8 +18,8 @@ use crate::model::grammar::Grammar;
 use crate::model::refusal::UNKNOWN_COMMANDS;
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, Answer, Operation, OperationId, RefusalCode, Refused, Request, RunState, SimulationOperation, Supported,
-    Target, policy,
+    Access, Answer, Feature, Operation, OperationId, RefusalCode, Refused, Request, RunState, SimulationOperation,
+    Supported, Target, policy,
 };
 use crate::raft::{NodeId, format_node_ids};
 use crate::session::analysis;
@@ -53,7 +53,7 @@ impl Hub {
         let view = self.publisher.latest();
         if allowed.is_ok()
             && !is_client
-            && !view.is_polled()
+            && view.has(Feature::Events)
             && let Some(forecast) = self.analysis.begin_forecast(id, &view, &operation)
         {
             self.emit(forecast);
@@ -202,7 +202,7 @@ impl Hub {
     pub(super) fn is_frozen(&self, node: NodeId) -> bool {
         let view = self.publisher.latest();
         view.session.hosting == crate::model::Hosting::Processes
-            && !view.is_polled()
+            && view.has(Feature::Control)
             && view.node(node).is_some_and(|node| node.run_state == RunState::Paused)
     }
 
@@ -232,7 +232,7 @@ impl Hub {
         self.members().check_member(to)?;
         // A native leader chooses its successor itself.
         let view = self.publisher.latest();
-        let to = if view.is_polled() { to.or_else(|| analysis::best_successor(&view)) } else { to };
+        let to = if view.lacks(Feature::Control) { to.or_else(|| analysis::best_successor(&view)) } else { to };
         let requests: Vec<AddressedRequest> = self
             .members()
             .targets(Target::Leader)?

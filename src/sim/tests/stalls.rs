@@ -22,14 +22,15 @@ const STALLS: usize = 200;
 /// with the explanation, or `None` if it is correct.
 fn objection(reason: &Reason, view: &ClusterView, cluster: &ReportedCluster) -> Option<String> {
     let is_up = |node: NodeId| cluster.is_up(node);
-    let can_reach =
-        |one: NodeId, other: NodeId| one == other || (is_up(one) && is_up(other) && view.are_connected(one, other));
+    let can_reach = |one: NodeId, other: NodeId| {
+        one == other || (is_up(one) && is_up(other) && !view.is_parted_by_rule(one, other))
+    };
     let node = |node: NodeId| &cluster.nodes[node.0 as usize - 1];
     let of_nodes = reason.problems().iter().find(|(id, hold)| match hold {
         NodeProblem::Down => node(*id).running != ProcessStatus::Down,
         NodeProblem::Halted => node(*id).running != ProcessStatus::Lost,
         NodeProblem::Paused => node(*id).running != ProcessStatus::Paused,
-        NodeProblem::Cut { from, to, .. } => !view.is_cut(*from, *to),
+        NodeProblem::Cut { from, to, .. } => !view.is_cut_by_rule(*from, *to),
         NodeProblem::Link { from, to, .. } => view.rules_on(*from, *to).next().is_none(),
         NodeProblem::Quarantined => !view.node(*id).is_some_and(NodeView::is_quarantined),
         NodeProblem::Disk { .. } => {

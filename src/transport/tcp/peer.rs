@@ -38,6 +38,9 @@ const SECOND_PROCESS_ALARM_TTL: Duration = Duration::from_secs(20);
 /// The number of failed dials after which a one-way link raises an alarm (about three seconds). On
 /// such a link, the peer can connect to this node, but not the reverse.
 const ONE_WAY_DIALS: u32 = 5;
+/// How long a node tries to reach a peer for the first time before it logs the failure.
+const START_GRACE: Duration = Duration::from_secs(10);
+
 /// The maximum number of refused-connection alarms per peer. Any client can trigger such an alarm,
 /// so without a limit they could pile up.
 const REFUSED_MAX: usize = 4;
@@ -107,6 +110,8 @@ struct Errors {
     one_way_failures: u32,
     /// Whether the log says that the peer was lost, and not yet that it is back.
     is_lost: bool,
+    /// When dialing the peer first failed.
+    failing_since: Option<Instant>,
     /// The most recent refused incoming handshake for each `RefusalKey`, oldest first.
     refused_inbound: VecDeque<RecordedRefusal>,
 }
@@ -411,10 +416,18 @@ impl Peer {
         if matches!(error, DialError::Alarm(_)) && errors.last_dial.as_ref() != Some(&error) {
             tracing::warn!("{}", error.text());
         }
-        // The first error is the end of the connection, which may be opened again at once.
-        if was_reached && errors.last_dial.is_some() && !errors.is_lost {
+
+        // The first error is the end of the connection, which may be opened again at once. A peer that
+        // was never reached may be starting too.
+        let failing_since = *errors.failing_since.get_or_insert_with(Instant::now);
+        let is_lasting = if was_reached { errors.last_dial.is_some() } else { failing_since.elapsed() > START_GRACE };
+        if is_lasting && !errors.is_lost {
             errors.is_lost = true;
-            tracing::warn!("lost contact with {}: {}", self.id, error.text());
+            if was_reached {
+                tracing::warn!("lost contact with {}: {}", self.id, error.text());
+            } else {
+                tracing::warn!("cannot reach {}: {}", self.id, error.text());
+            }
         }
         errors.last_dial = Some(error);
     }

@@ -1,7 +1,7 @@
 //! The columns of the node table: their names, which of them fit, and what each cell shows.
 
 use super::data;
-use crate::model::{ClusterView, Figure, Hosting, Metrics, NodeView, ReadProbe, STALE_AGE, Unit};
+use crate::model::{ClusterView, Feature, Figure, Hosting, Metrics, NodeView, ReadProbe, STALE_AGE, Unit};
 use crate::raft::status::Status;
 use crate::raft::{Index, Role};
 use crate::tui::theme::Slot;
@@ -95,7 +95,7 @@ impl Column {
             Self::Side => context.groups.len() > 1,
             Self::Pid => pid_width(view) > 0,
             Self::Age | Self::Rtt => view.session.hosting != Hosting::InProcess,
-            Self::Database | Self::Reads => view.is_polled(),
+            Self::Database | Self::Reads => view.has(Feature::Database),
             Self::First
             | Self::Length
             | Self::Durable
@@ -105,7 +105,7 @@ impl Column {
             | Self::Digest
             | Self::Snapshot
             | Self::Epoch
-            | Self::InMemory => !view.is_polled(),
+            | Self::InMemory => view.has(Feature::Messages),
             _ => true,
         }
     }
@@ -145,7 +145,7 @@ impl Column {
         let widest = |value: fn(&NodeView) -> Option<u64>| {
             context.view.nodes.iter().filter_map(value).map(layout::digits).max().unwrap_or(1)
         };
-        let is_polled = context.view.is_polled();
+        let is_polled = context.view.lacks(Feature::Messages);
 
         match self {
             Self::Votes => text("votes", ALWAYS, 6, votes),
@@ -191,7 +191,7 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Spec> {
     all.retain(|column| column.applies(context));
 
     // Bytes are no part of the protocol's state, so they follow it.
-    if context.view.is_polled() {
+    if context.view.lacks(Feature::Messages) {
         all.sort_by_key(|column| match column {
             Column::Sent | Column::Received => Column::InMemory as u8,
             other => *other as u8,
@@ -207,7 +207,7 @@ fn all_columns(context: &DrawContext<'_>) -> Vec<Spec> {
 pub(super) fn fit_columns(context: &DrawContext<'_>, available: u16, is_joined: bool) -> Vec<Spec> {
     let mut all = all_columns(context);
     let chosen = context.state.panels.nodes.columns();
-    if chosen.is_empty() && context.view.is_polled() {
+    if chosen.is_empty() && context.view.lacks(Feature::Messages) {
         all.retain(|spec| {
             spec.priority == ALWAYS || context.view.nodes.iter().any(|node| spec.column.is_polled_default(node))
         });

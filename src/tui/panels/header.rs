@@ -10,7 +10,9 @@ use ratatui::layout::Rect;
 
 use super::{dialog, health, tabs};
 use crate::diagnosis;
-use crate::model::{Access, ClusterView, Hosting, NodeView, Pace, STALE_AGE, SessionMode};
+use crate::model::topology::Topology;
+use crate::model::topology::members::Attendance;
+use crate::model::{Access, ClusterView, Feature, Hosting, Pace, STALE_AGE, SessionMode};
 use crate::raft::{NodeId, Term};
 use crate::tui::action::BrowseAction;
 use crate::tui::layout::Areas;
@@ -88,7 +90,7 @@ fn session(state: &State, theme: &Theme) -> Vec<StatusItem> {
         all.push(status_item(8, vec![span(safe(&view.branch), theme.style(Slot::InProcess))]));
     }
     if view.session.hosting == Hosting::Processes {
-        let what = if view.is_polled() { safe(&view.engine.name) } else { String::from("processes") };
+        let what = if view.lacks(Feature::Control) { safe(&view.engine.name) } else { String::from("processes") };
         all.push(status_item(5, vec![span(what, muted)]));
     }
     if let Some(rules) = view.rules {
@@ -152,54 +154,27 @@ fn leadership(state: &State, view: &ClusterView, theme: &Theme) -> StatusItem {
     StatusItem { priority: 10, long: vec![span(format!("{short}{more}"), style)], short: vec![span(short, style)] }
 }
 
-/// How many members are up, or connected to each other.
-pub(crate) struct Attendance {
-    count: Option<usize>,
-    members: usize,
-    word: &'static str,
-}
-
-impl Attendance {
-    /// Formats it as in `2 of 3 up`, with `separator` between the numbers.
-    pub(crate) fn describe(&self, separator: &str) -> String {
-        let count = self.count.map_or_else(|| "?".to_owned(), |count| count.to_string());
-        format!("{count}{separator}{} {}", self.members, self.word)
+/// Formats how many members are up, as in `2 of 3 up`, with `separator` between the numbers. If a cut
+/// divides them, it counts the largest side instead.
+pub(crate) fn describe_attendance(attendance: Attendance, separator: &str) -> String {
+    let Attendance { members, up, connected } = attendance;
+    match (connected, up) {
+        (Some(connected), _) => format!("{connected}{separator}{members} connected"),
+        (None, Some(up)) => format!("{up}{separator}{members} up"),
+        (None, None) => format!("?{separator}{members} up"),
     }
 }
 
-/// Counts the members that are up. If a fault divides them, counts the largest side instead.
-pub(crate) fn count_members(view: &ClusterView) -> Attendance {
-    let is_member = |id: &NodeId| !view.is_outsider(*id);
-    let members: Vec<_> = view.nodes.iter().filter(|node| is_member(&node.id)).collect();
-    let runs = |id: &&NodeId| is_member(id) && view.node(**id).is_some_and(NodeView::is_running);
-    let is_watched = view.session.hosting == Hosting::Attached || (view.is_polled() && view.running_count() > 0);
-    let cut_off = if is_watched { diagnosis::cut_off(view) } else { Vec::new() };
-    let groups =
-        if view.links.is_empty() && cut_off.is_empty() { Vec::new() } else { diagnosis::connected_groups(view) };
-    let sides: Vec<_> =
-        groups.iter().map(|group| group.iter().filter(runs).count()).filter(|count| *count > 0).collect();
-    let (count, word) = if sides.len() > 1 {
-        (sides.into_iter().max(), "connected")
-    } else if !cut_off.is_empty() {
-        (sides.first().map(|count| count.saturating_sub(cut_off.len())), "connected")
-    } else if is_watched {
-        (diagnosis::count_up(view), "up")
-    } else {
-        let running: Vec<_> = members.iter().filter(|node| node.is_running()).collect();
-        // A fault on a single link can cut a node off from its leader without dividing the cluster.
-        let is_cut_off = |node: &NodeView| {
-            !view.links.is_empty() && matches!(diagnosis::presence(view, node), diagnosis::Presence::Silent { .. })
-        };
-        let cut_off = running.iter().filter(|node| is_cut_off(node)).count();
-        (Some(running.len() - cut_off), if cut_off > 0 { "connected" } else { "up" })
-    };
-    Attendance { count, members: members.len(), word }
+/// Counts the members as if the cluster's clock ran, because no report arrives while it stands.
+pub(crate) fn attendance(view: &ClusterView) -> Attendance {
+    Topology::of(&diagnosis::as_running(view)).attendance()
 }
 
 fn nodes_up(view: &ClusterView, theme: &Theme) -> StatusItem {
-    let attendance = count_members(view);
-    let slot = if attendance.count == Some(attendance.members) { Slot::Ok } else { Slot::Warn };
-    status_item(EXPANDABLE, vec![span(attendance.describe(" of "), theme.style(slot))])
+    let attendance = attendance(view);
+    let is_complete = attendance.connected.is_none() && attendance.up == Some(attendance.members);
+    let slot = if is_complete { Slot::Ok } else { Slot::Warn };
+    status_item(EXPANDABLE, vec![span(describe_attendance(attendance, " of "), theme.style(slot))])
 }
 
 fn joint(view: &ClusterView, theme: &Theme) -> Option<StatusItem> {
@@ -319,7 +294,7 @@ pub(crate) fn draw_one_line(state: &State, theme: &Theme, area: Rect, buf: &mut 
         (held, SessionMode::Owner) => format!("{} ", held.name().to_uppercase()),
         (held, mode) => format!("{} {} ", held.name().to_uppercase(), mode.name().to_uppercase()),
     };
-    let up = count_members(view).describe("/");
+    let up = describe_attendance(attendance(view), "/");
     let forms = [
         format!("raft-tui {held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),
         format!("{held}{stopped}{leads}, {up}, {writes}, enlarge to 60x16"),

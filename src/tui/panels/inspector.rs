@@ -267,7 +267,7 @@ fn link_lines(context: &DrawContext<'_>, node: &NodeView, columns: u16) -> Vec<V
     let mut cut_both = Vec::new();
     let mut others = Vec::new();
     for other in context.view.nodes.iter().map(|other| other.id).filter(|id| *id != node.id) {
-        let whole = |from, to| context.view.is_cut(from, to);
+        let whole = |from, to| context.view.is_cut_by_rule(from, to);
         if whole(node.id, other) && whole(other, node.id) {
             cut_both.push(other.to_string());
             continue;

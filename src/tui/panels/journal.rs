@@ -1,7 +1,7 @@
 //! A member's own account in its details: the end of its journal, and the command that reads its log.
 
 use super::page::labeled;
-use crate::model::{ClusterEvent, ClusterEventKind, Hosting, NodeView, Repair, narrate};
+use crate::model::{ClusterEvent, ClusterEventKind, Feature, Hosting, NodeView, Repair, narrate};
 use crate::raft::EventKind;
 use crate::tui::milestones;
 use crate::tui::state::State;
@@ -16,13 +16,13 @@ const EVENTS_SHOWN: usize = 6;
 /// Returns the command that reads a member's log, if nothing else tells what has happened to it.
 pub(crate) fn log_command(state: &State, node: &NodeView) -> Option<String> {
     let view = &state.view;
-    if node.is_running() && !view.is_polled() {
+    if node.is_running() && view.has(Feature::Events) {
         return None;
     }
     match view.session.hosting {
         Hosting::InProcess => None,
         Hosting::Processes => Some(format!("tail -n 50 {}", shell_path(format!("{}/{}.log", view.data_dir, node.id)))),
-        Hosting::Attached if view.is_polled() => view.engine.procedure(Repair::ReadLogs)?.command.clone(),
+        Hosting::Attached if view.lacks(Feature::Events) => view.engine.procedure(Repair::ReadLogs)?.command.clone(),
         Hosting::Attached => {
             let of_pods = state.session.attachment().kube_logs.as_deref();
             Some(format!("{} | raft-tui logs", of_pods.unwrap_or("journalctl -u raft-tui -n 5000")))

@@ -2,9 +2,10 @@
 //!
 //! Cells show probe results, except where a fault cuts the link. Unmeasured links are marked as such.
 
-use crate::diagnosis::{self, MeasuredLink, Reachability};
+use crate::model::topology::Topology;
+use crate::model::topology::links::{MeasuredLink, Reachability};
 use crate::model::values::print_size;
-use crate::model::{ClusterView, LinkRule, ProbeLoss, Topic};
+use crate::model::{ClusterView, Feature, LinkRule, ProbeLoss, Topic};
 use crate::raft::NodeId;
 use crate::tui::layout;
 use crate::tui::state::State;
@@ -20,7 +21,7 @@ const CELL_WIDTH: (u16, u16) = (9, 14);
 pub(crate) fn blocked_link(state: &State) -> Option<Topic> {
     let ids = || state.view.nodes.iter().map(|node| node.id);
     let is_bad = |(from, to): &(NodeId, NodeId)| {
-        from != to && diagnosis::link(&state.view, *from, *to).reachability.is_blocked()
+        from != to && Topology::of(&state.view).measured_link(*from, *to).reachability.is_blocked()
     };
     let mut bad: Vec<_> = ids().flat_map(|from| ids().map(move |to| (from, to))).filter(is_bad).collect();
     bad.sort_by_key(|(from, to)| ![from, to].contains(&&state.panels.nodes.selected()));
@@ -43,7 +44,7 @@ pub(crate) fn describe_rule(rule: LinkRule) -> String {
 
 /// Describes the link between `node` and `peer` in both directions, as in `30ms, no loss`.
 pub(crate) fn describe_peer(view: &ClusterView, node: NodeId, peer: NodeId) -> String {
-    let [outbound, inbound] = [(node, peer), (peer, node)].map(|(from, to)| diagnosis::link(view, from, to));
+    let [outbound, inbound] = [(node, peer), (peer, node)].map(|(from, to)| Topology::of(view).measured_link(from, to));
     let [sent, received] = [outbound, inbound].map(|link| match link.reachability {
         Reachability::Unknown => String::from("not measured"),
         Reachability::Cut => String::from("cut"),
@@ -71,8 +72,8 @@ struct LinkCell<'a> {
 
 impl<'a> LinkCell<'a> {
     fn new(context: &'a DrawContext<'a>, from: NodeId, to: NodeId) -> Self {
-        let link = diagnosis::link(context.view, from, to);
-        Self { context, from, to, link, back: diagnosis::link(context.view, to, from).reachability }
+        let link = Topology::of(context.view).measured_link(from, to);
+        Self { context, from, to, link, back: Topology::of(context.view).measured_link(to, from).reachability }
     }
 
     /// Returns whether the link is blocked while the opposite direction works.
@@ -135,7 +136,7 @@ impl<'a> LinkCell<'a> {
         let is_normal =
             matches!(link.reachability, Reachability::Open { lost: ProbeLoss { lost: 0, .. } } | Reachability::Unknown)
                 && rules.is_empty();
-        let injected = if context.view.is_polled() { String::new() } else { format!("; {injected}") };
+        let injected = if context.view.lacks(Feature::Probes) { String::new() } else { format!("; {injected}") };
         (!is_normal).then(|| format!("{from}{}{to}  {found}{injected}", context.glyphs.to))
     }
 }
@@ -150,7 +151,7 @@ pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>
     let each = columns.saturating_sub(name) / u16::try_from(ids.len()).unwrap_or(u16::MAX).max(1);
     let has_words = each >= CELL_WIDTH.0;
     let cell = if has_words { each.min(CELL_WIDTH.1) } else { each.clamp(2, layout::name_width(state) + 1) };
-    let is_polled = state.view.is_polled();
+    let is_polled = state.view.lacks(Feature::Probes);
     let method = if is_polled { "based on bytes received" } else { "probes measure round trip and loss" };
     let mut lines = vec![vec![span(format!("rows send, columns receive; {method}"), muted)]];
     let mut head = vec![span(padded("", name), heading)];

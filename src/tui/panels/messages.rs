@@ -1,7 +1,7 @@
 //! The Messages page, a sequence diagram with a column per node and a row per message, newest
 //! first.
 
-use crate::model::SentMessage;
+use crate::model::{Feature, SentMessage};
 use crate::raft::NodeId;
 use crate::tui::glyphs::Glyphs;
 use crate::tui::state::State;
@@ -50,7 +50,7 @@ fn describe(message: &SentMessage) -> String {
 pub(crate) fn lines(state: &State, theme: &Theme, columns: u16) -> Vec<Vec<Span>> {
     let muted = theme.style(Slot::Muted);
     let text = theme.style(Slot::Text);
-    if state.view.is_polled() {
+    if state.view.lacks(Feature::Messages) {
         return vec![vec![span(
             format!("{} does not report individual messages", safe(&state.view.engine.name)),
             muted,

@@ -7,6 +7,7 @@ use super::health::Cause;
 use super::presentation::active_show;
 use super::{events, health, tour};
 use crate::diagnosis;
+use crate::model::topology::Topology;
 use crate::model::{ClusterView, FaultKind, InjectedKind, NodeView, RunState};
 use crate::tui::action::BrowseAction;
 use crate::tui::layout::Areas;
@@ -69,7 +70,7 @@ fn recovery_tip(state: &State, view: &ClusterView) -> Option<String> {
     }
     if let Some(old) = state.selected_node()
         && old.is_leader()
-        && !view.members.is_majority(|voter| view.are_connected(old.id, voter))
+        && !view.members.is_majority(|voter| Topology::of(view).are_connected(old.id, voter))
     {
         let has_write = old.last.map(|last| last.index) > old.commit;
         return Some(if has_write {

@@ -5,7 +5,7 @@ use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
 use super::{clients, comparison, diagnosis, entry, forecasts, inspector, journal, links, messages, safety};
-use crate::model::Topic;
+use crate::model::{Feature, Topic};
 use crate::tui::action::OverlayAction;
 use crate::tui::effect::{ClipboardContent, Effect};
 use crate::tui::elements::Detail;
@@ -153,7 +153,7 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
             }
             None => (String::from("Node"), Vec::new()),
         },
-        Detail::Entry(_) | Detail::Clients if state.view.is_polled() => {
+        Detail::Entry(_) | Detail::Clients if state.view.lacks(Feature::Entries) => {
             let reason = "this cluster is only monitored: the console reads no entries and sends no requests or faults";
             let lines = wrap(reason, text_width).into_iter();
             (String::from("Not available"), lines.map(|part| vec![span(part, theme.style(Slot::Muted))]).collect())
@@ -185,7 +185,7 @@ fn sections(state: &State, pages: &[Detail], theme: &Theme, columns: u16) -> Vec
     let mut all = Vec::new();
     for page in pages {
         let applies = match page {
-            Detail::Clients => !state.view.is_polled(),
+            Detail::Clients => state.view.has(Feature::Entries),
             Detail::Messages => state.view.nodes.iter().any(|node| !node.sent.is_empty()),
             _ => true,
         };

@@ -111,7 +111,7 @@ impl PartitionDraft {
     /// group.
     pub(crate) fn from_view(view: &ClusterView) -> Self {
         let ids: Vec<NodeId> = view.nodes.iter().map(|node| node.id).collect();
-        let cut = |from, to| view.is_cut(from, to);
+        let cut = |from, to| view.is_cut_by_rule(from, to);
         let mut group: Vec<Option<usize>> = vec![None; ids.len()];
         let mut groups = 0;
         for start in 0..ids.len() {

@@ -8,6 +8,7 @@ use tui_input::{Input, InputRequest};
 
 use super::search::FilteredList;
 use super::tabs::{self, Tab};
+use crate::model::topology::Topology;
 
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::{ClusterView, NodeView, Operation};
@@ -130,8 +131,9 @@ pub(crate) fn open(state: &mut State, kind: PromptKind) {
 /// own leader, that one gets the write unless the old one is selected.
 pub(crate) fn open_submit(state: &mut State) {
     let view = &state.view;
-    let is_cut_off =
-        |node: &&NodeView| node.is_leader() && !view.members.is_majority(|it| view.are_connected(node.id, it));
+    let is_cut_off = |node: &&NodeView| {
+        node.is_leader() && !view.members.is_majority(|it| Topology::of(view).are_connected(node.id, it))
+    };
     let target = state.selected_node().filter(is_cut_off).or_else(|| view.leader().filter(is_cut_off));
     open_with(state, PromptKind::Submit, target.map_or_default(|node| format!("via {} ", node.id)));
 }

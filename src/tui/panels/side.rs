@@ -6,7 +6,7 @@ use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
 use super::health::{describe_alarm, describe_fault};
-use crate::model::{Access, Hosting, Operation, policy};
+use crate::model::{Access, Feature, Hosting, Operation, policy};
 use crate::tui::action::BrowseAction;
 use crate::tui::command;
 use crate::tui::layout::{split_columns, split_rows};
@@ -28,7 +28,7 @@ pub(crate) fn draw(state: &State, theme: &Theme, area: Rect, buf: &mut Buffer) {
     if area.is_empty() {
         return;
     }
-    if !state.session.capabilities().clients.is_yes() && state.view.is_polled() {
+    if !state.session.capabilities().clients.is_yes() && state.view.lacks(Feature::Control) {
         return draw_lines(
             state,
             theme,
@@ -161,10 +161,10 @@ fn problem_and_session_lines(state: &State, theme: &Theme, with_description: boo
     let muted = theme.style(Slot::Muted);
     let mut lines = problem_lines(state, theme, with_description);
     let is_allowed = state.view.session.mode.allows(Access::Chaos);
-    if !state.session.capabilities().clients.is_yes() && state.view.is_polled() {
+    if !state.session.capabilities().clients.is_yes() && state.view.lacks(Feature::Control) {
         let engine = safe(&state.view.engine.name);
         lines.push(vec![span(format!("{engine} is monitored read-only"), muted)]);
-    } else if lines.is_empty() && (state.session.capabilities().owns_cluster || !state.view.is_polled()) {
+    } else if lines.is_empty() && (state.session.capabilities().owns_cluster || state.view.has(Feature::Control)) {
         lines.push(vec![span("no faults", muted)]);
         let [isolate, partition, arm] = [BrowseAction::Isolate, BrowseAction::Partition, BrowseAction::Arm]
             .map(|action| state.keymap.key_of(action));

@@ -7,7 +7,7 @@ use ratatui::buffer::Buffer;
 
 use super::diagram::placement;
 use crate::diagnosis::entries;
-use crate::model::{ClusterView, Hosting, NodeView, Operation};
+use crate::model::{ClusterView, Feature, Hosting, NodeView, Operation};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
 use crate::tui::effect::Effect;
@@ -58,7 +58,7 @@ impl Tour {
         let successor = view
             .leader()
             .filter(|now| Some(now.id) != self.leader && now.commit.and_then(|it| now.term_at(it)) == now.term);
-        let is_cut_off = |id| !view.members.is_majority(|voter| view.are_connected(id, voter));
+        let is_cut_off = |id| !view.members.is_majority(|voter| !view.is_parted_by_rule(id, voter));
         let keep = |step| Self { step, ..self.clone() };
         match self.step {
             TourStep::Write if view.clients.applied > self.applied => Some(Self::at(TourStep::Log, view)),
@@ -81,7 +81,7 @@ impl Tour {
 
 /// Returns whether the tour can run on this cluster.
 pub(crate) fn suits(view: &ClusterView) -> bool {
-    view.session.hosting != Hosting::Attached && !view.is_polled() && view.nodes.len() >= 3
+    view.session.hosting != Hosting::Attached && view.has(Feature::Control) && view.nodes.len() >= 3
 }
 
 /// Starts the tour, or says why this cluster does not suit it.

@@ -18,6 +18,7 @@ use crate::tui::panels::dialog::Dialog;
 use crate::tui::state::InputMode;
 use crate::tui::theme::Depth;
 use crate::tui::theme::Slot;
+use crate::util::time::ClusterDuration;
 use crate::util::time::{ClusterTime, RealTime};
 
 const SIZES: [(u16, u16); 3] = [(80, 24), (120, 40), (200, 60)];
@@ -465,6 +466,7 @@ fn forced_membership_change_requires_cluster_name() {
     let mut view = operate();
     for place in [0, 1] {
         view.nodes[place].run_state = RunState::Unreachable { since: RealTime::ZERO, reason: "timed out".into() };
+        view.nodes[2].followers.as_mut().unwrap()[place].silence = Some(ClusterDuration::from_secs(10));
     }
     let mut screen = Screen::new(80, 24, view);
     screen.keys(":member force remove n5<enter>");

@@ -247,7 +247,7 @@ fn back(state: &mut State) -> Vec<Effect> {
 /// Isolates the selected node, or reconnects it if it is isolated.
 fn isolate(state: &mut State) -> Vec<Effect> {
     let node = state.panels.nodes.selected();
-    let cut = |from, to| state.view.is_cut(from, to);
+    let cut = |from, to| state.view.is_cut_by_rule(from, to);
     let others: Vec<NodeId> = state.view.nodes.iter().map(|other| other.id).filter(|id| *id != node).collect();
     let alone = !others.is_empty() && others.iter().all(|other| cut(node, *other) && cut(*other, node));
     let operation = if alone { Operation::HealLinks(Links::Of(node)) } else { Operation::Isolate(Target::Node(node)) };

@@ -7,8 +7,8 @@ use super::toast;
 use crate::diagnosis;
 use crate::model::narrate::{self, Severity};
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Hosting, LogEntry, Observation, Operation,
-    OperationId, SimulationOperation,
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, EarlierEvent, Feature, Hosting, LogEntry, Observation,
+    Operation, OperationId, SimulationOperation,
 };
 use crate::raft::{EventKind, NodeId};
 use crate::recording::Record;
@@ -30,7 +30,8 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     let old = &state.view;
     let passes = |every: ClusterDuration| old.now.periods(every) != view.now.periods(every);
     // An attached console may share a machine with a node, so it draws steady writes less often.
-    let is_steady = view.session.hosting == Hosting::Attached && !view.is_polled() && changes::is_steady(old, &view);
+    let is_steady =
+        view.session.hosting == Hosting::Attached && view.has(Feature::Streaming) && changes::is_steady(old, &view);
     state.display.is_steady = is_steady;
     state.display.invalidate_if(if is_steady {
         passes(changes::STEADY_INTERVAL)
@@ -42,7 +43,7 @@ pub(super) fn on_view(state: &mut State, view: Arc<ClusterView>) {
     if passes(ClusterDuration::from_secs(1)) {
         let is_idle = matches!(state.mode, InputMode::Browse) && diagnosis::is_idle(old) && diagnosis::is_idle(&view);
         state.display.invalidate_header();
-        state.display.invalidate_if(!is_idle || view.is_polled() || passes(IDLE_REDRAW_INTERVAL));
+        state.display.invalidate_if(!is_idle || view.lacks(Feature::Streaming) || passes(IDLE_REDRAW_INTERVAL));
     }
     if view.node(state.panels.nodes.selected()).is_none()
         && let Some(first) = view.nodes.first()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{request, warn};
 use crate::model::address::is_loopback;
-use crate::model::{Hosting, NodeView, Operation, RunState, Target, impact};
+use crate::model::{Feature, Hosting, NodeView, Operation, RunState, Target, impact};
 use crate::raft::NodeId;
 use crate::tui::action::BrowseAction;
 use crate::tui::effect::Effect;
@@ -96,7 +96,9 @@ fn offer_for(state: &State, node: NodeId) -> Option<Offer> {
     let (how, command) = match state.session.attachment().drills.hooks.restart_commands().get(&node.to_string()) {
         Some(command) => ("", command.clone()),
         // Nodes on the loopback address were usually started by hand, or with --keep.
-        None if state.view.is_polled() || is_loopback(&state.view.node(node)?.connection.as_ref()?.address) => {
+        None if state.view.lacks(Feature::Control)
+            || is_loopback(&state.view.node(node)?.connection.as_ref()?.address) =>
+        {
             return None;
         }
         None => (" under systemd, on its host", "systemctl start raft-tui".to_owned()),

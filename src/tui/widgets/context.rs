@@ -4,6 +4,7 @@ use ratatui::style::Style;
 
 use super::text::{Span, span};
 use crate::diagnosis::{self, Presence};
+use crate::model::topology::Topology;
 use crate::model::{ClusterView, ConnectFailure, FollowerProgress, Hosting, NodeView, RunState};
 use crate::raft::{Index, NodeId, Role};
 use crate::tui::glyphs::Glyphs;
@@ -28,14 +29,15 @@ pub(crate) struct DrawContext<'a> {
 impl<'a> DrawContext<'a> {
     pub(crate) fn new(state: &'a State, theme: &'a Theme) -> Self {
         let view = &state.view;
+        let topology = Topology::of(view);
         Self {
             state,
             view,
             theme,
             glyphs: state.glyphs(),
             leader: view.leader(),
-            groups: diagnosis::connected_groups(view),
-            cut_off: if operator_layout::applies(view) { diagnosis::cut_off(view) } else { Vec::new() },
+            groups: topology.connected_groups(),
+            cut_off: if operator_layout::applies(view) { topology.cut_off() } else { Vec::new() },
         }
     }
 

@@ -136,7 +136,7 @@ async fn check_leader_in_minority(mut cluster: TestSession) {
         .await;
     let majority_has_leader = |view: &ClusterView| {
         let is_old = view.leader().is_none_or(|leader| leader.id == old);
-        let is_cut = others[1..].iter().all(|other| !view.are_connected(old, *other));
+        let is_cut = others[1..].iter().all(|other| view.is_parted_by_rule(old, *other));
         // After the partition, no view may report healthy writes under the old leader.
         // A follower may report the new leader before that leader does.
         let has_successor = !is_old || view.nodes.iter().any(|node| node.leader.is_some_and(|leader| leader != old));

@@ -128,6 +128,9 @@ impl Line {
     }
 }
 
+/// The most failures that a test prints.
+const SHOWN_MAX: usize = 30;
+
 /// Counts the checks, and keeps a description of each that has failed.
 #[derive(Default)]
 pub struct Tally {
@@ -153,7 +156,7 @@ impl Tally {
             println!("{failed:5} of {made:5} fail: {name}");
         }
         assert!(!self.counts.is_empty());
-        assert!(self.failures.is_empty(), "{}", self.failures[..self.failures.len().min(12)].join("\n\n"));
+        assert!(self.failures.is_empty(), "{}", self.failures[..self.failures.len().min(SHOWN_MAX)].join("\n\n"));
     }
 }
 

@@ -12,6 +12,7 @@ pub mod consoles;
 #[cfg(target_os = "linux")]
 pub mod etcd;
 #[allow(dead_code, reason = "the unit tests use the rest")]
+pub mod fault_pairs;
 pub mod golden;
 #[cfg(target_os = "linux")]
 pub mod hooked;

@@ -18,6 +18,7 @@ use self::prometheus::Causes;
 use self::target::Target;
 use super::Endpoints;
 use super::observe::{Groups, Observation, Observer};
+use crate::model::topology::Topology;
 
 use crate::cli::Exit;
 use crate::cli::lines::LineFormat;
@@ -275,12 +276,6 @@ impl CheckDocument {
     }
 }
 
-/// Returns the number of nodes that are up. Returns `None` if that number or the list of voters is
-/// unknown.
-fn up_count(view: &ClusterView) -> Option<usize> {
-    diagnosis::count_up(view).filter(|_| !view.is_polled() || view.knows_voters())
-}
-
 /// Evaluates the health of a cluster view.
 #[must_use]
 pub fn evaluate(view: &ClusterView, arguments: &CheckArguments) -> CheckResult {
@@ -377,7 +372,7 @@ impl CheckDocument {
             term: leader.and_then(|(_, term)| term).map(|term| Number(term.0)),
             members: Some(count(view.nodes.len())),
             running: Some(count(view.running_count())),
-            up: up_count(view).map(count),
+            up: Topology::of(view).count_known_up().map(count),
             tolerates: diagnosis::tolerated_failures(view).map(count),
             verdict: diagnosis::verdict(view).name(),
             safety: view.safety.verdict().name(),

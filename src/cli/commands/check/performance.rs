@@ -3,6 +3,7 @@
 
 use crate::diagnosis::WorstFigures;
 use crate::model::ClusterView;
+use crate::model::topology::Topology;
 use crate::util::time::Span;
 
 fn or_empty(value: Option<impl ToString>) -> String {
@@ -21,7 +22,7 @@ pub(super) fn data(view: &ClusterView, worst: &WorstFigures) -> String {
     let limits = &view.limits;
     let mut data = vec![
         format!("lag={};{};{}", or_unknown(worst.lag), or_empty(limits.lag.warning), or_empty(limits.lag.critical)),
-        format!("nodes={};;;0;{}", or_unknown(super::up_count(view)), or_empty(limits.members)),
+        format!("nodes={};;;0;{}", or_unknown(Topology::of(view).count_known_up()), or_empty(limits.members)),
     ];
     if let Some(time) = worst.seen {
         let [warning, critical] = [limits.seen.warning, limits.seen.critical].map(|time| or_empty(time.map(seconds)));

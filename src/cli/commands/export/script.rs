@@ -7,7 +7,7 @@
 use crate::cli::plain::TRY;
 use crate::diagnosis;
 use crate::model::grammar::Grammar;
-use crate::model::{ClusterView, Hosting, Operation, SimulationOperation, Target, impact};
+use crate::model::{ClusterView, Feature, Hosting, Operation, SimulationOperation, Target, impact};
 use crate::raft::{NodeId, Term};
 use crate::recording::{Record, Recording};
 use crate::util::text::{is_safe, safe};
@@ -45,8 +45,8 @@ fn working_leader(view: &ClusterView) -> Option<(NodeId, Option<Term>)> {
 
 /// Whether another node could win an election, but could not transfer leadership to `leader`.
 fn has_disconnected_rival(view: &ClusterView, leader: NodeId) -> bool {
-    let mut cut_off = view.nodes.iter().filter(|node| node.is_running() && !view.are_connected(node.id, leader));
-    cut_off.any(|rival| view.members.is_majority(|voter| view.are_connected(rival.id, voter)))
+    let mut cut_off = view.nodes.iter().filter(|node| node.is_running() && view.is_parted_by_rule(node.id, leader));
+    cut_off.any(|rival| view.members.is_majority(|voter| !view.is_parted_by_rule(rival.id, voter)))
 }
 
 const fn is_client(operation: &Operation) -> bool {
@@ -221,7 +221,7 @@ fn preamble(view: &ClusterView) -> Vec<String> {
         "# Transfers restore the recorded leaders, so terms and log indexes can be higher.".to_owned(),
         "# Idle time and the writes of other clients, such as those of a drill, are left out.".to_owned(),
     ];
-    if view.session.hosting == Hosting::Attached || view.is_polled() {
+    if view.session.hosting == Hosting::Attached || view.lacks(Feature::Control) {
         lines.push("# differs: the script starts new raft-tui nodes, without the recorded cluster's data".to_owned());
     }
     lines

@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::lanes::{self, WriteSpan};
 use crate::diagnosis::{self, entries};
 use crate::model::grammar::Grammar;
+use crate::model::topology::Topology;
 use crate::model::{ClusterView, NodeView};
 use crate::raft::{Index, MessageKind, NodeId};
 use crate::recording::Recording;
@@ -168,7 +169,8 @@ fn log_rows(view: &ClusterView, strings: &mut StringTable) -> (Vec<u64>, Vec<usi
 fn cluster_frame(view: &ClusterView, strings: &mut StringTable) -> ClusterFrame {
     let ids = || view.nodes.iter().map(|node| node.id);
     let pairs = ids().flat_map(|from| ids().map(move |to| (from, to)));
-    let cut = pairs.filter(|(from, to)| from != to && diagnosis::link(view, *from, *to).reachability.is_blocked());
+    let cut =
+        pairs.filter(|(from, to)| from != to && Topology::of(view).measured_link(*from, *to).reachability.is_blocked());
     ClusterFrame {
         headline: strings.intern(diagnosis::summary(&diagnosis::as_running(view))),
         logs: log_rows(view, strings),

@@ -27,7 +27,7 @@ use crate::cli::errors::{NotAllowed, UnreachableError};
 use crate::drill::workload::{Generator, Pacing, Workload, remove_keys};
 use crate::machine;
 use crate::model::refusal::UNKNOWN_COMMANDS;
-use crate::model::{Access, Condition, Operation, RefusalCode, values};
+use crate::model::{Access, Condition, Feature, Operation, RefusalCode, values};
 use crate::safety::history::VALUE_MAX;
 use crate::session::handle::is_reached;
 use crate::session::{ClusterError, Session};
@@ -219,7 +219,7 @@ pub async fn run(
         return Err(UnreachableError::timed_out(&session.latest()).into());
     }
     admit(&session, arguments, is_production)?;
-    let mix = if session.latest().is_polled() { arguments.mix.without_counters()? } else { arguments.mix };
+    let mix = if session.latest().lacks(Feature::Control) { arguments.mix.without_counters()? } else { arguments.mix };
     let arguments = &LoadArguments { mix, ..arguments.clone() };
     session.arm(Access::Operator, &arguments.arm, request_timeout).await.map_err(arming_error)?;
     // Exclude the first election from the measurement. If no leader emerges, run the load anyway.

@@ -49,6 +49,7 @@ pub struct EtcdPlan {
     pub before: EtcdMajority,
     pub after: EtcdMajority,
     pub notes: Vec<String>,
+    pub removed: Option<u64>,
     /// A risk that the user must accept with `--yes`.
     pub risk: Option<&'static str>,
 }
@@ -222,7 +223,11 @@ impl EtcdPlan {
     pub(super) fn new(operation: &EtcdOperation, survey: &Survey) -> Result<Self, EtcdError> {
         let mut projected = survey.clone();
         let mut planned = Vec::new();
+        let mut removed = None;
         for step in steps(operation, survey)? {
+            if let Step::Remove(id) = step {
+                removed = Some(id);
+            }
             let after = step.after(&projected)?;
             let fallbacks = fallbacks(operation, &step, &projected, survey.leadership.map(|(id, _)| id));
             planned.push(PlannedStep { fallbacks, ..step.describe(&projected)? });
@@ -253,6 +258,7 @@ impl EtcdPlan {
             before,
             after: projected.majority(),
             notes,
+            removed,
             risk,
         })
     }

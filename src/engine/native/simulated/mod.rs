@@ -73,10 +73,11 @@ pub fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
 
 /// Like [`start`], but also returns a way for other sessions to reach the nodes.
 #[cfg(test)]
-pub(super) fn start_with_dial(spec: &Spec) -> (Session, Dial) {
+pub(super) fn start_with_dial(spec: &Spec, view_interval: Duration) -> (Session, Dial) {
     let simulated = Simulated::started(spec);
     let dial = simulated.dial();
-    (serve(spec, simulated).0, dial)
+    let hub = HubConfig { view_interval, ..hub_config(spec, &simulated) };
+    (Hub::new(hub, Box::new(simulated)).serve().0, dial)
 }
 
 /// Derives the session ID from the seed, to keep the run deterministic.
@@ -84,9 +85,12 @@ fn session_id(spec: &Spec) -> u128 {
     u128::from(spec.seed) + 1
 }
 
+fn hub_config(spec: &Spec, simulated: &Simulated) -> HubConfig {
+    HubConfig { follow_events: true, ..hosted::hub_config(spec, session_id(spec), simulated.commands) }
+}
+
 fn serve(spec: &Spec, simulated: Simulated) -> (Session, Guard) {
-    let hub = HubConfig { follow_events: true, ..hosted::hub_config(spec, session_id(spec), simulated.commands) };
-    Hub::new(hub, Box::new(simulated)).serve()
+    Hub::new(hub_config(spec, &simulated), Box::new(simulated)).serve()
 }
 
 /// A clock that follows tokio's time, and whose wall-clock time starts at a fixed date.

@@ -1,194 +1,34 @@
 //! Breaks simulated nodes from outside, and compares what an attached console reports with what was done.
-//!
-//! The session that owns the nodes applies the faults. The attached one learns only what a real node
-//! would tell it, through links that time out and reconnect as real ones do.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::outside::{Outside, attach_console, run};
 use crate::cli::commands::export::markdown;
 use crate::cli::lines::LineFormat;
 use crate::cli::repeats::EventCollapser;
 use crate::engine::native::Spec;
 use crate::engine::native::simulated::start_with_dial;
-use crate::engine::{AttachSpec, attach};
-use crate::model::exchange::{ConnectionState, NodeEvent, SubscriptionLevel};
-use crate::model::grammar::{self, Grammar};
-use crate::model::{Capabilities, ClusterEventKind, ClusterView, ConnectFailure, Hosting, Incident, Pace};
+use crate::model::grammar::Grammar;
+use crate::model::{ClusterView, Incident, Pace};
 use crate::raft::rng::Rng;
 use crate::recording::{Record, Recording, SessionRecorder};
 use crate::server::Timing;
-use crate::server::control::client::SILENCE_TIMEOUT;
 use crate::session::Session;
-use crate::session::clock::SessionClock;
-use crate::session::hub::Hub;
-use crate::session::launcher::{ClusterInfo, Launcher};
-use crate::session::member::{Dial, MemberSnapshot, NodeHandle};
+use crate::session::hub::VIEW_INTERVAL;
 use crate::support::incidents::{Episode, Fault, Kind, Line, Tally, episode, steps};
-use crate::transport::clock::ClusterClock;
-use crate::transport::net::{BoxFuture, Tcp};
 use crate::tui::replay::Replay;
 use crate::tui::seek::Seek;
 use crate::util::sweep::sweep;
 use crate::util::sync::lock;
-use crate::util::time::{ClusterDuration, ClusterTime};
+use crate::util::time::ClusterDuration;
 use crate::util::units::duration;
 
 const ELECTION_TIMEOUT: f64 = 0.3;
 const EPISODES: usize = 3;
 const CALM: Duration = Duration::from_secs(14);
-
-/// What stands between the console and the nodes.
-struct Outside {
-    rng: Rng,
-    active: Vec<Fault>,
-    /// When each restarted node began its run, by the simulation's clock. A real node's clock begins there.
-    started: BTreeMap<usize, ClusterDuration>,
-}
-
-/// The console's connection to one node.
-struct Link {
-    outside: Arc<Mutex<Outside>>,
-    member: usize,
-    node: Arc<dyn NodeHandle>,
-    connection: Mutex<Connection>,
-}
-
-#[derive(Default)]
-struct Connection {
-    last: Option<MemberSnapshot>,
-    retry_at: Option<Instant>,
-    is_current: bool,
-}
-
-impl Link {
-    fn started(&self) -> ClusterDuration {
-        lock(&self.outside).started.get(&self.member).copied().unwrap_or_default()
-    }
-
-    /// Returns what the node reports, without the faults that its owner has injected.
-    fn report(&self) -> MemberSnapshot {
-        let mut snapshot = self.node.snapshot();
-        if let Some(state) = snapshot.state.as_mut().map(Arc::make_mut) {
-            let own = |at: ClusterTime| at.saturating_sub(self.started());
-            state.faults.clear();
-            state.links.clear();
-            state.now = own(state.now);
-            for link in &mut state.environment.links {
-                link.due_since = own(link.due_since);
-                link.last_received = link.last_received.map(own);
-            }
-        }
-        snapshot
-    }
-
-    fn obstacle(&self) -> Option<ConnectFailure> {
-        let outside = lock(&self.outside);
-        let has =
-            |kind| outside.active.iter().any(|it| it.kind == kind && (it.member == self.member || kind == Kind::Blind));
-        if has(Kind::Hide) || has(Kind::Blind) {
-            Some(ConnectFailure::Timeout)
-        } else if has(Kind::Kill) {
-            Some(ConnectFailure::Refused)
-        } else {
-            has(Kind::Freeze).then_some(ConnectFailure::NoAnswer)
-        }
-    }
-}
-
-impl NodeHandle for Link {
-    fn snapshot(&self) -> MemberSnapshot {
-        let now = Instant::now();
-        let report = self.report();
-        let obstacle = self.obstacle();
-        let Connection { last, retry_at, is_current } = &mut *lock(&self.connection);
-        let last = last.get_or_insert_with(|| report.clone());
-        let has_worked = last.connection != ConnectionState::Connecting;
-
-        let is_due = retry_at.is_none_or(|at| now >= at);
-        *is_current = obstacle.is_none() && is_due && (report.connection == ConnectionState::Live || !has_worked);
-        if *is_current {
-            *last = report;
-            *retry_at = None;
-            return last.clone();
-        }
-
-        // A closed port shows at once, and silence only after a timeout.
-        let has_timed_out = last.last_seen_at.is_some_and(|at| now - at > SILENCE_TIMEOUT);
-        if let Some(failure) = obstacle
-            && is_due
-            && (failure == ConnectFailure::Refused || has_timed_out)
-        {
-            let since = if let ConnectionState::Lost { since, .. } = last.connection { since } else { now };
-            let message = failure.name().to_owned();
-            last.connection =
-                ConnectionState::Lost { message: message.into(), failure: Some(failure), since, refused: false };
-            *retry_at = Some(now + Duration::from_millis(lock(&self.outside).rng.below(3_000)));
-        }
-        last.clone()
-    }
-
-    fn take_events(&self) -> Vec<NodeEvent> {
-        let mut events = self.node.take_events();
-        let is_current = lock(&self.connection).is_current;
-        events.retain_mut(|event| {
-            let NodeEvent::Event(event) = event else { return false };
-            event.at = event.at.saturating_sub(self.started());
-            is_current && matches!(event.kind, ClusterEventKind::Node { .. })
-        });
-        events
-    }
-
-    fn follow(&self, detail: SubscriptionLevel) {
-        self.node.follow(detail);
-    }
-}
-
-struct Remote {
-    names: Vec<String>,
-    dial: Dial,
-    outside: Arc<Mutex<Outside>>,
-}
-
-impl Launcher for Remote {
-    fn capabilities(&self) -> Capabilities {
-        attach::CAPABILITIES
-    }
-
-    fn info(&self) -> ClusterInfo {
-        let (name, data_dir) = Default::default();
-        ClusterInfo { name, hosting: Hosting::Attached, seed: 0, data_dir, pace: Pace::REAL }
-    }
-
-    fn clock(&self) -> Arc<dyn SessionClock> {
-        Arc::new(ClusterClock::on_tokio_time(1, 1))
-    }
-
-    fn dial(&self) -> Dial {
-        let (names, dial, outside) = (self.names.clone(), Arc::clone(&self.dial), Arc::clone(&self.outside));
-        Arc::new(move |address| {
-            let member = names.iter().position(|name| name == address).expect("the address should be a node's");
-            Arc::new(Link { outside: Arc::clone(&outside), member, node: dial(address), connection: Mutex::default() })
-        })
-    }
-
-    fn addresses(&self) -> Vec<String> {
-        self.names.clone()
-    }
-
-    fn shutdown(&mut self) -> BoxFuture<'_, String> {
-        Box::pin(std::future::ready(String::new()))
-    }
-}
-
-async fn run(owner: &Session, line: &str) {
-    let operation = grammar::parse(line).expect("the line should be valid");
-    let answer = owner.request(operation, None).await.expect("the session should be open");
-    assert!(answer.is_ok(), "`{line}` got {answer:?}");
-}
 
 /// Applies the faults of an episode, and gives them the times at which that happened.
 async fn apply(faults: &mut [Fault], owner: &Session, outside: &Mutex<Outside>, origin: Instant) {
@@ -232,13 +72,10 @@ async fn try_seed(seed: u64, tally: &mut Tally) {
     let nodes = if seed.is_multiple_of(3) { 5 } else { 3 };
     let origin = Instant::now();
     let spec = Spec { seed, link_delay_us: 2_000, timing: Timing::PROCESS, ..Spec::new(nodes).real_time() };
-    let (owner, dial) = start_with_dial(&spec);
+    let (owner, dial) = start_with_dial(&spec, VIEW_INTERVAL);
 
     let names: Vec<_> = (1..=nodes).map(|id| format!("n{id}")).collect();
-    let outside = Arc::new(Mutex::new(Outside { rng: rng.fork(1), active: Vec::new(), started: BTreeMap::new() }));
-    let remote = Remote { names: names.clone(), dial, outside: Arc::clone(&outside) };
-    let config = AttachSpec { follow_events: true, ..AttachSpec::new(Arc::new(Tcp), Vec::new()) }.dialer_and_config().1;
-    let (console, _) = Hub::new(config, Box::new(remote)).serve();
+    let (console, outside) = attach_console(&names, dial, rng.fork(1), VIEW_INTERVAL);
     let mut events = console.subscribe();
     let mut watch = EventCollapser::new(LineFormat::Json);
 

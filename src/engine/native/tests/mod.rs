@@ -2,6 +2,8 @@
 
 mod in_process;
 mod incidents;
+mod outside;
 mod replay;
 mod rollback;
 mod simulated;
+mod two_faults;

@@ -24,6 +24,7 @@ use crate::raft::Index;
 use crate::raft::rng::Rng;
 use crate::session::clock::SessionClock;
 use crate::session::hub::Hub;
+use crate::session::hub::VIEW_INTERVAL;
 use crate::session::launcher::{ClusterInfo, Launcher};
 use crate::session::member::{self, Dial, MemberCapabilities, MemberSnapshot, NodeHandle, ReplyFuture};
 use crate::session::outcome::OperationOutcome;
@@ -44,7 +45,7 @@ impl Cluster {
     async fn start(seed: u64) -> Self {
         let mut spec = Spec { seed, link_delay_us: 2_000, ..Spec::new(3).real_time() };
         spec.timing.lease_reads = true;
-        let (owner, dial) = start_with_dial(&spec);
+        let (owner, dial) = start_with_dial(&spec, VIEW_INTERVAL);
         run_ok(&owner, "wait converged").await;
         Self { owner, dial }
     }

@@ -356,6 +356,9 @@ impl MemberTracker {
             uptime: counters.and_then(|counters| counters.last.uptime_us).map(ClusterDuration::from_micros),
             started_unix_ms: counters.and_then(|counters| counters.last.started_unix_ms),
             has_had_slow_syncs: counters.is_some_and(Counters::has_had_slow_syncs),
+            peers_heard: counters
+                .zip(history.members.as_ref())
+                .and_then(|(counters, (members, _))| counters.keepalives.heard(members.len().saturating_sub(1))),
             is_about_setting: warning.is_none() && advice.is_some(),
             warning: warning.or(advice).map(text),
         }

@@ -2,6 +2,7 @@
 
 use super::series::{Plot, Window};
 use crate::diagnosis::trends::Metric;
+use crate::model::Feature;
 
 /// The fewest rows of a chart, without its title.
 const ROWS_MIN: usize = 2;
@@ -18,7 +19,7 @@ const REQUEST_TIMES: [Metric; 4] = [Metric::RequestTime, Metric::CommitTime, Met
 /// Returns the charts of the main screen, which are the same whatever happens: the writes with their
 /// latency, and the lag. With `has_groups`, the lag is that of the cluster's Raft groups.
 pub(super) fn main(window: &Window<'_>, has_groups: bool) -> Vec<Plot> {
-    let latency = if window.view.is_polled() {
+    let latency = if window.view.lacks(Feature::Entries) {
         REQUEST_TIMES.into_iter().find(|metric| window.has(*metric)).unwrap_or(Metric::ResponseTime)
     } else {
         Metric::WriteTime

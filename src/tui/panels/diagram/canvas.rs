@@ -11,7 +11,7 @@ use ratatui::style::Style;
 
 use super::link::{Link, overlay};
 use super::reset_weight;
-use crate::diagnosis::{self, Reachability};
+use crate::model::topology::Topology;
 use crate::model::{ClusterView, LinkRule, NodeView};
 use crate::raft::{MessageKind, NodeId, Role};
 use crate::tui::flights::Flight;
@@ -44,7 +44,7 @@ pub(crate) fn draw(context: &DrawContext<'_>, cards: &[(&NodeView, Rect)], area:
 
 /// Returns whether the link from `from` to `to` is blocked.
 fn is_blocked(view: &ClusterView, from: NodeId, to: NodeId) -> bool {
-    view.is_cut(from, to) || matches!(diagnosis::link(view, from, to).reachability, Reachability::Closed { .. })
+    Topology::of(view).measured_link(from, to).reachability.is_blocked()
 }
 
 /// Returns whether Raft sends messages between two nodes. Two followers never exchange messages.
@@ -193,7 +193,7 @@ impl Canvas<'_> {
             let Some((from, to)) = cards.filter(|(from, to)| from != to) else { continue };
             let path = Link::between(from, to).path();
             let wall = path.iter().position(|cell| self.walls.contains(cell));
-            if wall.is_some() && !flight.is_lost() && self.context.view.is_cut(flight.from, flight.message.to) {
+            if wall.is_some() && !flight.is_lost() && self.context.view.is_cut_by_rule(flight.from, flight.message.to) {
                 continue;
             }
             // A lost message stops at the wall that depicts a partition, or else halfway along its

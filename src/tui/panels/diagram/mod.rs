@@ -18,7 +18,8 @@ use self::placement::{Placement, RingOrder};
 use super::presentation::active_show;
 use crate::diagnosis::entries::{self, ConflictingWrite};
 use crate::diagnosis::{self, Presence, Reason, paper_rules};
-use crate::model::{ClusterView, NodeView};
+use crate::model::topology::Topology;
+use crate::model::{ClusterView, Feature, NodeView};
 use crate::raft::event::ProgressMode;
 use crate::raft::{NodeId, Role, format_node_ids};
 use crate::tui::action::BrowseAction;
@@ -157,7 +158,7 @@ fn reset_weight(style: Style) -> Style {
 /// always agree.
 pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     let view = &*diagnosis::as_running(view);
-    diagnosis::count_up(view).filter(|_| !view.is_polled() && view.knows_voters())?;
+    diagnosis::count_up(view).filter(|_| view.has(Feature::Messages) && view.knows_voters())?;
     let majority = format!("{} of {}", view.quorum(), view.members.voters().len());
     let Some(leader) = view.leader() else {
         if let Reason::Disrupted { node, leader, .. } = diagnosis::diagnose(view, None).reason {
@@ -178,7 +179,7 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
     let id = leader.id;
     let next = leader.commit?.next();
     let has_majority = view.members.is_majority(|voter| {
-        view.are_connected(id, voter)
+        Topology::of(view).are_connected(id, voter)
             && view.node(voter).is_some_and(|node| node.is_running() && node.term <= leader.term)
     });
     let conflict = entries::find_anomalies(view).into_iter().find(|one| one.is_conflict);
@@ -203,7 +204,7 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
         let have = have + usize::from(leader.status()?.durable >= next);
         format!("{id} sends entry {next}. It is committed when {majority} have it on disk: {have} so far.")
     } else if let Some(lone) = paper_rules::campaigning_alone(view, leader).first()
-        && !view.members.is_majority(|voter| view.are_connected(*lone, voter))
+        && !view.members.is_majority(|voter| Topology::of(view).are_connected(*lone, voter))
     {
         format!("{lone} is cut off and cannot win. Each of its elections raises its term.")
     } else {
@@ -214,7 +215,8 @@ pub(crate) fn caption(view: &ClusterView) -> Option<String> {
 /// Returns a follower to which `leader` is sending its snapshot.
 fn snapshot_receiver(view: &ClusterView, leader: &NodeView) -> Option<NodeId> {
     for peer in leader.followers.iter().flatten() {
-        let is_reached = view.are_connected(leader.id, peer.id) && view.node(peer.id).is_some_and(NodeView::is_running);
+        let is_reached = Topology::of(view).are_connected(leader.id, peer.id)
+            && view.node(peer.id).is_some_and(NodeView::is_running);
         if peer.mode == Some(ProgressMode::Snapshot) && is_reached {
             return Some(peer.id);
         }

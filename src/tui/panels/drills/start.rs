@@ -8,7 +8,7 @@ use crate::drill::file::Step;
 use crate::drill::progress::DrillProgress;
 use crate::drill::{Drill, is_covered, names};
 use crate::model::impact::{self, Impact};
-use crate::model::{Access, Hosting, Operation, Pace, SessionMode, Supported, policy};
+use crate::model::{Access, Feature, Hosting, Operation, Pace, SessionMode, Supported, policy};
 use crate::tui::command;
 use crate::tui::effect::Effect;
 use crate::tui::panels::dialog::{self, AfterArming, Dialog, Refusal};
@@ -58,7 +58,7 @@ pub(super) fn preview(state: &State, step: &Step) -> Vec<FaultPreview> {
             Err(reason) => FaultPreview { unsupported: Some(reason), ..nothing },
             Ok(StepFault::Overload(_)) => nothing,
             Ok(StepFault::Operation(operation)) => {
-                let is_attached = view.session.hosting == Hosting::Attached && !view.is_polled();
+                let is_attached = view.session.hosting == Hosting::Attached && view.has(Feature::Control);
                 let operation = if is_attached { impact::undoable(operation, step.ttl) } else { operation };
                 let undo = impact::undo_all(&operation);
                 let cannot = std::iter::once(&operation).chain(&undo).find_map(|one| {

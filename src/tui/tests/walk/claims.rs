@@ -127,7 +127,7 @@ fn largest_side(view: &ClusterView, nodes: &[NodeId]) -> usize {
         let mut side = vec![*start];
         while let Some(next) = nodes
             .iter()
-            .find(|node| !side.contains(node) && side.iter().any(|other| view.are_connected(**node, *other)))
+            .find(|node| !side.contains(node) && side.iter().any(|other| !view.is_parted_by_rule(**node, *other)))
         {
             side.push(*next);
         }
@@ -138,7 +138,8 @@ fn largest_side(view: &ClusterView, nodes: &[NodeId]) -> usize {
 
 /// Returns whether a majority is running and connected to `leader`.
 pub(super) fn reaches_majority(view: &ClusterView, leader: &NodeView) -> bool {
-    view.members.is_majority(|id| view.are_connected(leader.id, id) && view.node(id).is_some_and(NodeView::is_running))
+    view.members
+        .is_majority(|id| !view.is_parted_by_rule(leader.id, id) && view.node(id).is_some_and(NodeView::is_running))
 }
 
 /// Returns the index and term of the last entry with a value in a node's log.

@@ -40,8 +40,8 @@ pub(super) fn is_stuck_with_its_leader(view: &ClusterView) -> bool {
     let Some(leader) = view.leader() else { return false };
     let mut others = view.nodes.iter().filter(|node| node.is_running() && node.id != leader.id);
     view.rules == Some(crate::model::ElectionRules::Paper)
-        && !view.members.is_majority(|id| view.are_connected(leader.id, id) && runs_or_starts(view, id))
-        && others.all(|node| node.term == leader.term && !view.is_cut(leader.id, node.id))
+        && !view.members.is_majority(|id| !view.is_parted_by_rule(leader.id, id) && runs_or_starts(view, id))
+        && others.all(|node| node.term == leader.term && !view.is_cut_by_rule(leader.id, node.id))
 }
 
 fn runs_or_starts(view: &ClusterView, id: NodeId) -> bool {

@@ -26,7 +26,7 @@ const CALM: Duration = Duration::from_secs(22);
 const TOLERANCE: f64 = 4.0;
 
 /// Drops all packets to and from these addresses, and no others.
-fn block(addresses: &[String]) {
+pub(super) fn block(addresses: &[String]) {
     let mut script =
         "flush ruleset; add table ip t; add chain ip t i { type filter hook input priority 0; }".to_owned();
     for (host, port) in addresses.iter().filter_map(|address| address.split_once(':')) {

@@ -1,0 +1,76 @@
+//! Repairs the faults one by one, and checks that the records of incidents follow.
+
+use tokio::time::sleep;
+
+use super::cluster::{Cluster, TIME_TO_SHOW};
+use crate::diagnosis::Kind;
+use crate::model::Incident;
+use crate::model::kind::Role;
+use crate::support::fault_pairs::Fault;
+use crate::support::incidents::Tally;
+
+/// Returns the records about members and links. Those of risks, such as frequent restarts, are left out.
+fn records(cluster: &Cluster) -> Vec<Incident> {
+    let mut all = cluster.view().history.incidents.clone();
+    all.retain(|it| !it.members.is_empty() && it.finding().is_some_and(|kind| kind.row().role != Role::Risk));
+    all
+}
+
+fn can_cause(fault: Fault, record: &Incident) -> bool {
+    let kind = record.finding().expect("the console should know of no injected fault");
+    let is_member = fault.members().contains(&record.members[0].0);
+    match fault {
+        Fault::Kill(_) | Fault::Freeze(_) => is_member && record.is_run_state(),
+        Fault::Hide(_) => is_member && (kind == Kind::OnlyHere || record.is_run_state()),
+        Fault::StallDisk(_) => is_member && matches!(kind, Kind::SlowDisk | Kind::DiskStuck | Kind::CatchingUp),
+        // A link is filed under either end. A member that nobody hears or sees is unreachable.
+        Fault::Isolate(_) if kind == Kind::LinkDown => true,
+        Fault::Isolate(_) | Fault::OneWay(..) | Fault::Cut(..) => {
+            is_member && matches!(kind, Kind::LinkDown | Kind::Isolated | Kind::Silent | Kind::Unreachable)
+        }
+    }
+}
+
+/// Whether each record can be given a fault of its own. An isolation that begins without a leader
+/// shows only as the links that it cuts, which may come into sight one by one.
+fn have_own_faults(records: &[Incident], faults: &[Fault]) -> bool {
+    let Some((record, rest)) = records.split_first() else { return true };
+    faults.iter().filter(|fault| can_cause(**fault, record)).any(|fault| {
+        let mut others = faults.to_vec();
+        let is_one_link = matches!(fault, Fault::Isolate(_)) && record.finding() == Some(Kind::LinkDown);
+        others.retain(|other| other != fault || is_one_link);
+        have_own_faults(rest, &others)
+    })
+}
+
+pub(super) async fn repair_one_by_one(cluster: &mut Cluster, tally: &mut Tally) {
+    let situation = cluster.situation.clone();
+    let context = |records: &[Incident], step: &str| {
+        let lines: Vec<_> =
+            records.iter().map(|it| format!("  {:?} to {:?}: {}", it.began, it.ended, it.text)).collect();
+        format!("{situation:?}, {step}\n{}", lines.join("\n"))
+    };
+
+    let mut repaired = Vec::new();
+    for next in situation.faults.iter().rev() {
+        let all = records(cluster);
+        let is_rightly_over = |record: &Incident| repaired.iter().any(|fault| can_cause(*fault, record));
+        let holds = all.iter().filter(|record| record.ended.is_some()).all(is_rightly_over);
+        tally.check("no incident ends while its fault stands", holds, || {
+            context(&all, &format!("before {next:?} ends"))
+        });
+
+        cluster.repair(*next).await;
+        repaired.push(*next);
+        sleep(2 * TIME_TO_SHOW).await;
+    }
+
+    let all = records(cluster);
+    tally.check("no fault is recorded twice", have_own_faults(&all, &situation.faults), || context(&all, "in the end"));
+
+    // A figure must stay below its limit for a minute.
+    let is_over = |it: &Incident| {
+        it.ended.is_some() || matches!(it.finding(), Some(Kind::SlowDisk | Kind::DiskStuck | Kind::CatchingUp))
+    };
+    tally.check("each incident ends after its repair", all.iter().all(is_over), || context(&all, "in the end"));
+}
