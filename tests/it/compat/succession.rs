@@ -92,10 +92,10 @@ fn superseded_nodes_from_0_8_0_stay_held_until_they_are_unblocked() {
         assert_held(&nodes, id, "restored or recovered");
     }
 
-    for dir in ["n1", "n2"] {
-        let unblocked = finish(clean_command(PROGRAM).args(["unblock", "superseded", "-d"]).arg(nodes.path(dir)));
-        assert!(unblocked.code == 0 && unblocked.contains_all(&["Deleted"]), "{unblocked:?}");
-    }
+    // Members tell each other what the operator has decided, so n2 frees itself.
+    let unblocked = finish(clean_command(PROGRAM).args(["unblock", "superseded", "-d"]).arg(nodes.path("n1")));
+    assert!(unblocked.code == 0 && unblocked.contains_all(&["Deleted"]), "{unblocked:?}");
+    until("n2 has followed", || !nodes.path("n2/superseded").exists());
     nodes.restart(3);
     assert_serves(&nodes, &["unsaved"]);
 }

@@ -47,7 +47,7 @@ fn cluster_is_discovered_from_one_member_without_adding_log_entries() {
     let name = Etcd::name(follower);
     etcd.until(leader, &["why", &name], |ran| ran.contains_all(&[&name, "is up"]));
     let other = Etcd::name((follower + 1) % 3);
-    etcd.until(leader, &["why", &format!("{name}>{other}")], |ran| ran.contains_all(&["unknown whether"]));
+    etcd.until(leader, &["why", &format!("{name}>{other}")], |ran| ran.contains_all(&["reaches"]));
     assert_eq!(run(&["why", "nobody", "--endpoints", &etcd.endpoint(0)]).code, 1);
     let refused = run(&["submit", "SET a b", "--endpoints", &etcd.endpoint(0)]);
     assert!(refused.code == 77 && refused.contains_all(&["cluster is read-only"]), "{refused:?}");

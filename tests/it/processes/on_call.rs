@@ -49,7 +49,7 @@ fn lost_member_rings_the_bell_and_its_details_have_its_journal() {
 }
 
 #[test]
-#[ignore = "real time"]
+#[ignore = "real time, alone"]
 fn own_drill_runs_from_the_dashboard_with_the_probes_of_the_context() {
     let nodes = Nodes::start(3, true);
     let shell = Shell::new();
