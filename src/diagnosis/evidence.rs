@@ -98,7 +98,7 @@ pub(crate) fn tolerated_failures(view: &ClusterView) -> Option<usize> {
     Topology::of(view).tolerated_failures()
 }
 
-/// Like [`tolerated_failures`], but takes the reports as they are. Returns 0 if there is no leader.
+/// Like `tolerated_failures`, but takes the reports as they are. Returns 0 if there is no leader.
 #[must_use]
 pub fn spare_voters(view: &ClusterView) -> usize {
     Topology::of(view).spare_voters()

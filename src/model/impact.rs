@@ -1,6 +1,6 @@
 //! Estimates whether an operation would cost a cluster its leader or its quorum.
 //!
-//! This says what a fault does, and [`Topology`] whether a majority remains. A delay of an election
+//! This says what a fault does, and `Topology` whether a majority remains. A delay of an election
 //! timeout or more counts as a cut. Healing has no impact.
 
 use std::time::Duration;
