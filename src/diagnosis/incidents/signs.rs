@@ -308,7 +308,7 @@ impl Evidence<'_> {
                 let sign = Sign::new(Subject::Cluster, sign.kind, text, now.saturating_sub(lasted.unwrap_or_default()));
                 let wait = match sign.kind {
                     Kind::WritesUnknown => Some(2 * self.silence_limit()),
-                    // The leader's first report may still be on its way.
+                    // The leader's first report may not have arrived yet.
                     Kind::WritesSlow if self.is_before_sight(now) => None,
                     _ if finding.has_alarm(is_meeting) => Some(self.settle_time()),
                     _ => Some(ClusterDuration::ZERO),

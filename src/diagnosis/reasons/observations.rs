@@ -97,7 +97,7 @@ impl Evidence<'_> {
         Some(format!("{from} cannot connect to {to}: {error}"))
     }
 
-    /// Gives the same figure of the other members, because disks that they share are all slow at once.
+    /// Lists the sync times of the other members, because shared disks are all slow at once.
     fn syncs_of_peers(&self, node: NodeId, is_p99: bool) -> Option<String> {
         let mut values = Vec::new();
         for peer in self.reporting().filter(|peer| peer.id != node) {

@@ -325,7 +325,7 @@ pub fn metrics(body: &[u8], now_unix_ms: u64) -> Result<SourceReading, SourceErr
     Ok(SourceReading { counters: Some(counters), database: size.map(|bytes| (bytes, in_use)), ..reading })
 }
 
-/// Counts the keepalives in so many bytes. Returns `None` for a release in which they have another size.
+/// Converts `bytes` to a count of keepalives. Returns `None` for a release in which they have another size.
 fn keepalives(bytes: u64, version: &str) -> Option<KeepaliveCount> {
     // A keepalive is an empty Raft message. Since etcd 3.6, that has no empty snapshot in it.
     let size = if version.starts_with("3.4.") || version.starts_with("3.5.") { 30 } else { 20 };

@@ -1,4 +1,4 @@
-//! Finds out whether writes go on after an operation, by doing it. The nodes run without any console,
+//! Finds out whether writes continue after an operation, by doing it. The nodes run without any console,
 //! so no guard takes part, and thousands of experiments take little time.
 
 use super::cluster::{Situation, spec};
@@ -27,7 +27,7 @@ pub(super) struct Experiment {
 }
 
 impl Experiment {
-    /// Brings about a situation in which `leader` leads, if anybody does.
+    /// Brings about a situation in which `leader` leads, if one is given.
     pub(super) fn new(situation: &Situation, leader: Option<NodeId>) -> Self {
         let spec = spec(situation);
         let world = DrivenWorld::new(&DrivenPlan {

@@ -23,7 +23,7 @@ fn can_cause(fault: Fault, record: &Incident) -> bool {
         Fault::Kill(_) | Fault::Freeze(_) => is_member && record.is_run_state(),
         Fault::Hide(_) => is_member && (kind == Kind::OnlyHere || record.is_run_state()),
         Fault::StallDisk(_) => is_member && matches!(kind, Kind::SlowDisk | Kind::DiskStuck | Kind::CatchingUp),
-        // A link is filed under either end. A member that nobody hears or sees is unreachable.
+        // A link is filed under either end. A member that no peer or console reaches is unreachable.
         Fault::Isolate(_) if kind == Kind::LinkDown => true,
         Fault::Isolate(_) | Fault::OneWay(..) | Fault::Cut(..) => {
             is_member && matches!(kind, Kind::LinkDown | Kind::Isolated | Kind::Silent | Kind::Unreachable)
