@@ -256,6 +256,18 @@ impl ClusterHistory {
         self.interruptions.iter().filter(move |outage| outage.ended.is_none_or(|ended| ended > since))
     }
 
+    /// Makes the latest leaders those that a session knew at one moment. The news of an election can
+    /// reach it after a view that is younger than the election.
+    pub(crate) fn date_leaders_as(&mut self, recorded: &StatusHistory) {
+        let Some(newest) = recorded.elections.iter().map(|(term, _)| *term).max() else { return };
+        self.leaders.retain(|led| led.term <= newest);
+        for (term, since) in &recorded.elections {
+            if let Some(led) = self.leaders.iter_mut().rfind(|led| led.term == *term) {
+                led.since = *since;
+            }
+        }
+    }
+
     /// Returns the history as it was known at `now`, with the latest `depth` items of each kind.
     pub(crate) fn until(&self, now: ClusterTime, depth: usize) -> Self {
         let is_over = |at: &ClusterTime| *at <= now;

@@ -437,7 +437,10 @@ impl Replay {
         };
         let after = || self.records.iter().find_map(|recorded| view_in(&recorded.record));
         let mut view = here.or_else(before).or_else(after).unwrap_or_default();
-        let past = self.past.until(view.now, self.depth);
+        let mut past = self.past.until(view.now, self.depth);
+        if let Some(recorded) = &view.history.recorded {
+            past.date_leaders_as(recorded);
+        }
         let journals = self.journals.iter().rfind(|(since, _)| *since <= view.version);
         view.history = Arc::new(ClusterHistory {
             recorded: view.history.recorded.clone(),
