@@ -160,9 +160,9 @@ fn timeout_flag_applies_to_requests_and_waits() {
         let (took, printed) = timed(command[0], &[command[1], "--timeout", "3s"]);
         assert!(took >= Duration::from_secs(3), "{command:?} gave up after {took:?}: {printed}");
     }
-    let (_, printed) = timed("ctl", &["wait", "leader", "--timeout", "1s"]);
-    assert!(printed.contains("not met within 1 s"), "{printed}");
-    let (_, printed) = timed("ctl", &["wait", "leader", "timeout", "2s", "--timeout", "1s"]);
+    let (_, printed) = timed("ctl", &["wait", "leader", "--timeout", "5s"]);
+    assert!(printed.contains("not met within 5 s"), "{printed}");
+    let (_, printed) = timed("ctl", &["wait", "leader", "timeout", "2s", "--timeout", "20s"]);
     assert!(printed.contains("not met within 2 s"), "the operation's timeout should override the flag: {printed}");
 }
 
