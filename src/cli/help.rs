@@ -21,7 +21,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
 ];
 
 /// The subcommands that `-h` omits.
-const SPECIALIST_COMMANDS: [&str; 5] = ["forecast", "client", "trace", "core", "man"];
+const SPECIALIST_COMMANDS: [&str; 4] = ["client", "trace", "core", "man"];
 
 /// The flags that a subcommand's `-h` omits. Each entry is `(marker, flags)`, as in `TOPICS`.
 const SPECIALIST_FLAGS: &[(&str, &str)] = &[

@@ -8,6 +8,7 @@ mod doubts;
 mod evidence;
 mod finding;
 mod forecast;
+pub(crate) mod gate;
 pub mod group_list;
 pub(crate) mod group_trends;
 mod history;
@@ -18,6 +19,7 @@ mod lost_elections;
 mod maintenance;
 mod member_changes;
 mod no_service;
+pub(crate) mod obstacles;
 mod outages;
 pub(crate) mod paper_rules;
 mod reasons;
@@ -57,8 +59,9 @@ pub use reasons::reason::{NodeProblem, Reason, VoterSet};
 pub(crate) use reasons::watch_time::wait_to_diagnose;
 pub(crate) use text::forecast::{
     brief_forecast, describe_expected_effect, describe_forecast, describe_forecast_result, describe_past_forecast,
-    describe_score, forecast_without_times,
+    describe_prediction, describe_score, forecast_without_times,
 };
+pub(crate) use text::gate::{describe_obstacles, describe_ruling, describe_stop};
 pub(crate) use text::reason::describe_step_down;
 pub(crate) use text::{describe_membership, safety_scope, stable_summary, standing};
 pub use text::{describe_writes, summary};

@@ -417,16 +417,26 @@ impl ClusterView {
             && !self.members.is_member(node)
     }
 
+    /// Returns the member with this name, or with this ID from its engine.
+    pub(crate) fn member_named(&self, word: &str) -> Option<NodeId> {
+        let labels = || self.nodes.iter().filter_map(|node| Some((node.id, node.label.as_ref()?)));
+        if let Some((member, _)) = labels().find(|(_, label)| label.name == word || label.native_id == word) {
+            return Some(member);
+        }
+
+        // Nomad appends the region to the name of a host. The end of an address is no region.
+        let lacks_region = |name: &str| {
+            name.rsplit_once('.').is_some_and(|(host, region)| host == word && region.starts_with(char::is_alphabetic))
+        };
+        let mut matches = labels().filter(|(_, label)| lacks_region(&label.name));
+        let (member, _) = matches.next()?;
+        if matches.next().is_none() { Some(member) } else { None }
+    }
+
     /// Rewrites a command line so that the parser sees numeric node IDs. The user may identify a
     /// member by its name, or by the ID that its engine gave it.
     pub(crate) fn with_node_numbers(&self, line: &str) -> String {
         let is_separator = |c: char| c.is_whitespace() || ",/>".contains(c);
-        let number = |word: &str| {
-            let is_named = |node: &&NodeView| {
-                node.label.as_ref().is_some_and(|label| label.name == word || label.native_id == word)
-            };
-            self.nodes.iter().find(is_named).map(|node| node.id.0)
-        };
         let mut out = String::new();
         let takes_text = line.split_whitespace().next().is_some_and(super::grammar::takes_text);
         for part in line.split_inclusive(is_separator) {
@@ -438,7 +448,7 @@ impl ClusterView {
                 let before: Vec<_> = out.split_whitespace().skip(1).collect();
                 matches!(before[..], ["via"] | ["local" | "lease", "via"])
             };
-            match number(word).filter(|_| !is_keyword && (!takes_text || is_via())) {
+            match self.member_named(word).map(|member| member.0).filter(|_| !is_keyword && (!takes_text || is_via())) {
                 Some(number) => out.push_str(&part.replacen(word, &number.to_string(), 1)),
                 None => out.push_str(part),
             }

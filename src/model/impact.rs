@@ -110,7 +110,7 @@ impl Effect {
     }
 }
 
-pub(super) fn target_nodes(view: &ClusterView, target: Target) -> Vec<NodeId> {
+pub(crate) fn target_nodes(view: &ClusterView, target: Target) -> Vec<NodeId> {
     match target {
         Target::Node(node) => vec![node],
         Target::Leader => view.leader().map(|leader| leader.id).into_iter().collect(),
@@ -209,6 +209,21 @@ fn effect(view: &ClusterView, operation: &Operation) -> Option<Effect> {
         | Operation::Quit => return None,
     }
     Some(after)
+}
+
+/// Returns what is left of a quorum after a fault, a change of members or a transfer. Returns `None`
+/// for other operations, which take nothing away.
+pub(crate) fn quorum_after(view: &ClusterView, operation: &Operation, now: &Quorum) -> Option<Quorum> {
+    match operation {
+        Operation::Transfer(_) => Some(now.clone()),
+        Operation::Members(change) => {
+            let plan = MemberPlan::of(view, change).ok()?;
+            let mut after = now.clone();
+            after.change_members(plan.after, plan.added);
+            Some(after)
+        }
+        _ => Some(effect(view, operation)?.applied_to(now)),
+    }
 }
 
 /// Returns the link rules that a network fault installs, in order.

@@ -121,6 +121,9 @@ pub enum Condition {
     Leader,
     /// There is a leader, and every running node has committed and applied its last entry.
     Converged,
+    /// Every member takes part and keeps up, and no link is known to be broken. There are at least
+    /// as many voters as `voters` says.
+    Healthy { voters: Option<usize> },
     /// This node has applied at least this index.
     Applied { node: NodeId, index: Index },
     /// The node has crashed or halted.
@@ -132,6 +135,8 @@ impl fmt::Display for Condition {
         match self {
             Self::Leader => write!(f, "leader"),
             Self::Converged => write!(f, "converged"),
+            Self::Healthy { voters: None } => write!(f, "healthy"),
+            Self::Healthy { voters: Some(voters) } => write!(f, "healthy {voters}"),
             Self::Applied { node, index } => write!(f, "applied {node} {index}"),
             Self::Down(node) => write!(f, "down {node}"),
         }

@@ -58,6 +58,10 @@ pub(crate) const SECOND_LOOK: ClusterDuration = ClusterDuration::from_secs(2);
 /// A member is stuck if it stays at one entry for this long while the leader is ahead.
 pub(crate) const STUCK_TIME: ClusterDuration = ClusterDuration::from_secs(4);
 
+/// A polled engine shows a new fault within this time, unless its elections take longer. Autopilot is the
+/// slowest source: it misses a server after seven seconds, in a report that is three seconds old.
+pub(crate) const POLLED_CUT: ClusterDuration = ClusterDuration::from_secs(12);
+
 /// A command times the members' responses for this long, but waits only a little for that alone.
 pub(crate) const FIRST_LOOK: ClusterDuration = ClusterDuration::from_millis(1_800);
 pub(crate) const FIRST_LOOK_EXTRA: ClusterDuration = ClusterDuration::from_millis(750);

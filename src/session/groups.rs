@@ -35,6 +35,11 @@ pub trait SurveyGroups: Send {
     fn unreplicated(&self) -> Option<Unreplicated> {
         None
     }
+
+    /// Names such data on the member that has this ID from its engine. Call it after a survey.
+    fn unreplicated_on<'a>(&'a mut self, _member: &'a str) -> BoxFuture<'a, Vec<String>> {
+        Box::pin(async { Vec::new() })
+    }
 }
 
 /// Surveys the groups, and remembers the findings from one survey to the next.

@@ -7,6 +7,7 @@
 mod analysis;
 pub mod clock;
 #[cfg(feature = "console")]
+pub(crate) mod group_checklist;
 pub mod groups;
 pub mod handle;
 pub(crate) mod hub;

@@ -12,7 +12,7 @@ use anyhow::Context as _;
 use clap::Args;
 
 use super::plan::{Approval, planner};
-use super::{Endpoints, Output, OutputArguments, ShutdownSignal, arming_error, time};
+use super::{Endpoints, Output, OutputArguments, ShutdownSignal, arming_error, time, wait_healthy};
 use crate::cli::errors::{NotAllowed, UnreachableError, UsageError};
 use crate::cli::lines::{InputLine, LineFormat};
 use crate::cli::{Exit, notes};
@@ -23,8 +23,8 @@ use crate::machine::{self, CommandSet, PlainText};
 use crate::model::grammar::{Grammar, GrammarError};
 use crate::model::impact::{self, Impact};
 use crate::model::{
-    Access, Answer, Capabilities, ClusterView, Feature, Hosting, MemberPlan, NodeView, Operation, RefusalCode, Refused,
-    RunState, policy,
+    Access, Answer, Capabilities, ClusterView, Condition, Feature, Hosting, MemberPlan, NodeView, Operation,
+    RefusalCode, Refused, RunState, policy,
 };
 use crate::server::control::leases::TTL_MS_MAX;
 use crate::session::handle::is_reached;
@@ -36,6 +36,7 @@ use crate::util::text::sanitize_str;
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui ctl status
+  raft-tui ctl wait healthy 3 timeout 5m
   raft-tui ctl crash leader --dry-run
   raft-tui ctl crash leader for 30s --yes --arm 'failover test'
   raft-tui ctl 'cut n3>n2' --yes --arm 'drill' --hold 30s
@@ -202,7 +203,21 @@ impl Script {
 
     /// Returns the highest access level that any operation needs.
     pub(crate) fn access(&self) -> Access {
-        self.parse_any().map_or(Access::Operator, |plan| access(&plan))
+        // A mistake, or a name that only the cluster knows, must not turn a question into a change.
+        let only_asks = |line: &str| matches!(line.split_whitespace().next(), Some("wait" | "why" | "status"));
+        match (self.parse_any(), self) {
+            (Ok(plan), _) => access(&plan),
+            (Err(_), Self::Words(words)) if only_asks(&words.join(" ")) => Access::Viewer,
+            (Err(_), _) => Access::Operator,
+        }
+    }
+
+    /// If the script begins with `wait healthy`, returns its timeout.
+    pub(crate) fn initial_wait_for_health(&self) -> Option<Duration> {
+        match self.parse_any().ok()?.first()? {
+            (_, Operation::Wait { condition: Condition::Healthy { .. }, timeout }) => Some(*timeout),
+            _ => None,
+        }
     }
 }
 
@@ -224,7 +239,7 @@ async fn send_operation(
     input_line: &InputLine,
     mut operation: Operation,
     endpoints: &Endpoints,
-) -> Reply {
+) -> anyhow::Result<Reply> {
     let within = match &mut operation {
         Operation::Submit { .. } | Operation::Read { .. } => Some(endpoints.timeout_or_default()),
         Operation::Load { .. } => None,
@@ -237,7 +252,11 @@ async fn send_operation(
         }
         _ => endpoints.timeout,
     };
-    session.request(operation, within).await
+    if let Operation::Wait { condition: Condition::Healthy { voters }, timeout } = operation {
+        let groups = if endpoints.is_foreign() { endpoints.groups()? } else { None };
+        return Ok(wait_healthy::run(session, groups, voters, timeout).await);
+    }
+    Ok(session.request(operation, within).await)
 }
 
 /// Returns the message for an operation that got no response.
@@ -392,7 +411,7 @@ pub async fn run(
         }
         let forecast = forecast_document(&session.latest(), &operation);
         let answer = tokio::select! {
-            answer = send_operation(&session, &input_line, operation.clone(), &arguments.endpoints) => answer,
+            answer = send_operation(&session, &input_line, operation.clone(), &arguments.endpoints) => answer?,
             () = end.requested() => Err(NoReply::OutcomeUnknown),
         };
         if let Ok(answer) = &answer

@@ -42,6 +42,7 @@ pub mod theme;
 pub mod token;
 pub mod trace_check;
 pub mod unblock;
+mod wait_healthy;
 mod waiting;
 pub mod watch;
 pub mod why;
@@ -83,7 +84,7 @@ pub enum Headless {
     /// Explain stalled writes, lag or an uncommitted entry
     #[command(after_help = why::EXAMPLE)]
     Why(why::WhyArguments),
-    /// Predict the effect of an operation, like `ctl --dry-run`
+    /// Ask whether a member may stop now, or what another operation would do
     #[command(after_help = forecast::EXAMPLE)]
     Forecast(forecast::ForecastArguments),
     /// Stream cluster events, one per line
@@ -500,7 +501,9 @@ impl Headless {
             {
                 return Box::pin(recorder::run(directory, arguments, self.session_options(), out, &end)).await;
             }
-            let (session, guard) = match connect(&endpoints, access, self.session_options()).await {
+            // The only member that a wait knows may be the one that has just been restarted.
+            let patience = script.as_ref().and_then(ctl::Script::initial_wait_for_health).unwrap_or_default();
+            let (session, guard) = match connect_within(patience, &endpoints, access, self.session_options()).await {
                 Err(error) => return self.report_failure(error, out),
                 Ok(connected) => connected,
             };
@@ -511,7 +514,7 @@ impl Headless {
                 Self::Why(arguments) => {
                     why::run(session, endpoints.groups()?, &|| endpoints.log(), arguments, out, err).await
                 }
-                Self::Forecast(arguments) => forecast::run(session, arguments, out, err).await,
+                Self::Forecast(arguments) => forecast::run(session, endpoints.groups()?, arguments, out).await,
                 Self::Watch(arguments) => {
                     until_stdout_closes(watch::run(session, arguments, out, &end), Exit::Success).await
                 }
@@ -536,8 +539,11 @@ impl Headless {
             wait_for_shutdown(guard).await;
             result
         };
-        let is_one_answer = matches!(self, Self::Status(_) | Self::Groups(_) | Self::Why(_) | Self::Check(_));
-        let exit = if is_one_answer && io::stderr().is_terminal() {
+        let may_wait = matches!(
+            self,
+            Self::Status(_) | Self::Groups(_) | Self::Why(_) | Self::Check(_) | Self::Forecast(_) | Self::Ctl(_)
+        );
+        let exit = if may_wait && io::stderr().is_terminal() {
             // A failure to write to standard error cannot be reported.
             runtime.block_on(waiting::explained(Box::pin(command), |line| drop(writeln!(io::stderr(), "{line}"))))
         } else {
@@ -545,6 +551,24 @@ impl Headless {
         };
         runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
         exit
+    }
+}
+
+/// Like [`connect`], but starts again while no member answers, until `patience` has passed.
+async fn connect_within(
+    patience: Duration,
+    endpoints: &Endpoints,
+    access: Access,
+    needs: SessionOptions,
+) -> anyhow::Result<(Session, Guard)> {
+    const PAUSE: Duration = Duration::from_millis(500);
+    let began = tokio::time::Instant::now();
+    loop {
+        match connect(endpoints, access, needs).await {
+            Err(error) if Exit::from_error(&error) == Exit::Unreachable && began.elapsed() < patience => {}
+            result => return result,
+        }
+        tokio::time::sleep(PAUSE).await;
     }
 }
 

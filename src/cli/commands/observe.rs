@@ -189,7 +189,7 @@ impl Observer {
         self.complete(session, view).await
     }
 
-    pub(super) async fn complete(self, session: &Session, mut view: Arc<ClusterView>) -> Arc<ClusterView> {
+    async fn complete(self, session: &Session, mut view: Arc<ClusterView>) -> Arc<ClusterView> {
         // The view of an external engine can be incomplete if a load balancer has just switched to
         // another member. Wait for it to settle.
         if view.lacks(Feature::Streaming) && !is_settled(&view) {

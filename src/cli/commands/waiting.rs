@@ -1,6 +1,7 @@
 //! Tells the user at a terminal what a slow command is waiting for.
 
-use std::cell::Cell;
+use std::borrow::Cow;
+use std::cell::RefCell;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -12,24 +13,24 @@ const NOTICE_DELAY: Duration = Duration::from_secs(3);
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
 tokio::task_local! {
-    static AWAITED: Cell<Option<&'static str>>;
+    static AWAITED: RefCell<Option<Cow<'static, str>>>;
 }
 
 /// Names what the command waits for, until it is dropped.
 #[must_use]
-pub(super) struct Waiting(Option<&'static str>);
+pub(super) struct Waiting(Option<Cow<'static, str>>);
 
 impl Waiting {
     /// `what` follows the words "waiting for".
-    pub(super) fn on(what: &'static str) -> Self {
-        Self(AWAITED.try_with(|awaited| awaited.replace(Some(what))).unwrap_or_default())
+    pub(super) fn on(what: impl Into<Cow<'static, str>>) -> Self {
+        Self(AWAITED.try_with(|awaited| awaited.replace(Some(what.into()))).unwrap_or_default())
     }
 }
 
 impl Drop for Waiting {
     fn drop(&mut self) {
         // This fails only if there is no receiver.
-        let _ = AWAITED.try_with(|awaited| awaited.set(self.0));
+        let _ = AWAITED.try_with(|awaited| awaited.replace(self.0.take()));
     }
 }
 
@@ -42,18 +43,18 @@ pub(super) async fn explained<T>(command: impl Future<Output = T>, tell: impl Fn
             never = keep_telling(tell) => match never {},
         }
     };
-    AWAITED.scope(Cell::new(None), both).await
+    AWAITED.scope(RefCell::new(None), both).await
 }
 
 async fn keep_telling(mut tell: impl FnMut(&str)) -> Infallible {
     let mut told = Vec::new();
     sleep(NOTICE_DELAY).await;
     loop {
-        if let Some(what) = AWAITED.with(Cell::get)
+        if let Some(what) = AWAITED.with(|awaited| awaited.borrow().clone())
             && !told.contains(&what)
         {
-            told.push(what);
             tell(&format!("waiting for {what}"));
+            told.push(what);
         }
         sleep(LOOK_INTERVAL).await;
     }

@@ -2,6 +2,7 @@
 
 mod agreement;
 mod commands;
+mod forecast;
 mod golden;
 mod logs;
 mod plain;

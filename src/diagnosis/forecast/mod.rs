@@ -9,6 +9,7 @@ pub(super) mod score;
 use std::time::Duration;
 
 use super::evidence::Evidence;
+use super::verdict::Verdict;
 use crate::model::TICK;
 use crate::model::hindrance::Hindrance;
 use crate::model::impact::{self, shortest_election_timeout};
@@ -18,7 +19,6 @@ use crate::model::{
     ClusterView, EntriesAtRisk, ExpectedWrites, FollowerProgress, Forecast, Hosting, LinkRule, LinkState, Links,
     NodeView, Operation, RunState,
 };
-use crate::raft::event::ProgressMode;
 use crate::raft::{Index, LogPosition, NodeId};
 use crate::util::time::ClusterDuration;
 
@@ -28,10 +28,6 @@ const LOSS_MAX: u32 = 100_000;
 
 /// A disk or network delay of at least this length is treated as infinite.
 const INFINITE_DELAY: ClusterDuration = ClusterDuration::from_secs(10);
-
-/// A follower that lacks more committed entries than this must catch up before it can help to
-/// commit new ones.
-const LAG_MAX: u64 = 20;
 
 /// The upper bound of a predicted pause is rounded up to a multiple of this value.
 const ROUNDING: ClusterDuration = ClusterDuration::from_millis(10);
@@ -51,7 +47,7 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
     }
     let now = Evidence::of(view);
     keep_broken_links(&now, &mut projected);
-    let leader = now.leader().filter(|leader| now.is_followed_by_majority(leader));
+    let leader = now.working_leader();
     if leader.is_none() && matches!(operation, Operation::Members(_) | Operation::Transfer(_)) {
         return None;
     }
@@ -112,6 +108,27 @@ pub(crate) fn forecast(view: &ClusterView, operation: &Operation) -> Option<Fore
     })
 }
 
+/// Returns the forecast for an operation that leaves the cluster as it is.
+pub(super) fn without_effect(now: &Evidence<'_>, operation: Operation) -> Forecast {
+    let view = now.view;
+    let leader = view.known_leader();
+    let writes = match now.verdict() {
+        Verdict::Idle | Verdict::Ok { .. } => ExpectedWrites::Continue,
+        Verdict::Stalled { .. } => ExpectedWrites::Stop,
+        Verdict::Slow { .. } | Verdict::Unknown { .. } => ExpectedWrites::Unsure,
+    };
+    Forecast {
+        operation,
+        is_estimate: view.session.hosting == Hosting::Attached,
+        leader: leader.and_then(|(leader, term)| Some((leader, term?))),
+        can_lead: leader.map(|(leader, _)| leader).into_iter().collect(),
+        can_commit: view.nodes.iter().filter(|node| now.presence(node) == Presence::Up).map(|node| node.id).collect(),
+        writes,
+        at_risk: None,
+        remedy: None,
+    }
+}
+
 /// Writes the links that are measured as broken into a projection. What shows them may be the very
 /// member that the operation stops.
 fn keep_broken_links(now: &Evidence<'_>, projected: &mut ClusterView) {
@@ -159,7 +176,7 @@ fn is_transferring(leader: &NodeView) -> bool {
 
 /// Whether a voter has a higher term than the leader, which will force the leader to step down.
 fn has_stale_term(view: &ClusterView, leader: &NodeView) -> bool {
-    view.nodes.iter().any(|node| node.term > leader.term && view.members.is_voter(node.id))
+    leader.term.is_some() && view.nodes.iter().any(|node| node.term > leader.term && view.members.is_voter(node.id))
 }
 
 /// Returns the log position that each follower may soon reach. In-flight entries still arrive, and
@@ -237,14 +254,15 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
         }
     }
     stop_disks(&mut worst, timers.shortest / 3);
-    let lagging = lagging(now);
     let is_missing = |node: &NodeView| {
-        let before = now.view.node(node.id).map(|node| now.presence(node));
+        let before = now.view.node(node.id);
         let is_cut_off = now.leader().is_some_and(|leader| !now.are_connected(leader.id, node.id));
-        matches!(node.run_state, RunState::Unreachable { .. })
-            || lagging.contains(&node.id)
+        let is_silent = before.is_some_and(|it| matches!(now.presence(it), Presence::Silent { .. } | Presence::NoData));
+        let is_unread = matches!(node.run_state, RunState::Unreachable { .. }) && now.vouched_for(node).is_none();
+        is_unread
+            || before.is_some_and(|it| now.is_behind(it))
             || projected.hindrance(node.id).is_some_and(|hindrance| hindrance != Hindrance::Quarantined)
-            || (matches!(before, Some(Presence::Silent { .. } | Presence::NoData)) && !is_cut_off)
+            || (is_silent && !is_cut_off)
     };
     for node in worst.nodes.iter_mut().filter(|node| is_missing(node)) {
         if matches!(node.run_state, RunState::Unreachable { .. } | RunState::Running) {
@@ -252,22 +270,6 @@ fn worst_case(projected: &ClusterView, now: &Evidence<'_>, timers: &Timers) -> C
         }
     }
     worst
-}
-
-/// Followers that would have to catch up before they could help to commit anything.
-fn lagging(now: &Evidence<'_>) -> Vec<NodeId> {
-    let Some((leader, commit)) = now.leader().and_then(|leader| Some((leader, leader.commit?))) else {
-        return Vec::new();
-    };
-    let per_second = leader.vitals.applied_per_second.unwrap_or(0.0);
-    // Some lag is normal. Allow as many entries as are written in one election timeout, and at
-    // least `LAG_MAX`.
-    let usual = LAG_MAX.max((f64::from(per_second) * now.max_election_timeout.as_secs_f64()) as u64);
-    let lags = |follower: &&FollowerProgress| {
-        follower.mode != Some(ProgressMode::Replicate)
-            || follower.match_index.is_none_or(|has| has.0 + usual < commit.0)
-    };
-    leader.followers.iter().flatten().filter(lags).map(|follower| follower.id).collect()
 }
 
 /// Makes each disk either stopped or prompt, because a scenario knows nothing in between. A disk is
@@ -473,7 +475,14 @@ fn at_risk(
     (entries.is_some() || accepts_writes).then_some(EntriesAtRisk { node: leader.id, entries, accepts_writes })
 }
 
-impl Evidence<'_> {
+impl<'a> Evidence<'a> {
+    /// Returns the leader that a majority follows. If this console cannot read it, autopilot must vouch for it.
+    pub(super) fn working_leader(&self) -> Option<&'a NodeView> {
+        let unread = self.view.unreachable_leader().and_then(|(leader, _)| self.view.node(leader));
+        let leader = self.leader().or_else(|| unread.filter(|leader| self.vouched_for(leader).is_some()))?;
+        self.is_followed_by_majority(leader).then_some(leader)
+    }
+
     /// Whether the leader is currently in two-way contact with a majority.
     fn is_followed_by_majority(&self, leader: &NodeView) -> bool {
         !self.presence(leader).is_gone()

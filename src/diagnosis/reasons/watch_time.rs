@@ -6,7 +6,6 @@ use std::time::Duration;
 use super::reason::Reason;
 use crate::diagnosis::evidence::Evidence;
 use crate::diagnosis::verdict::Verdict;
-use crate::model::lag_trend::LAG_MIN;
 use crate::model::timing::{FINDING_LEADER, LEADERLESS_STALL, SLOW_WRITES};
 use crate::model::topology::Presence;
 use crate::model::{AlarmKind, Cause, ClusterView, ConnectFailure, Feature, NodeView, PeerContact};
@@ -51,10 +50,9 @@ pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration)
         };
     }
     let may_be_stuck = |node: &NodeView| {
-        node.commit.is_some()
-            && node.commit < evidence.leader().and_then(|leader| leader.commit)
-            && node.vitals.applied_per_second.is_none_or(|rate| rate <= 0.0 || is_seconds_behind(view, node, rate))
-            && evidence.all_problems().iter().all(|(other, _)| *other != node.id)
+        let lacks_commits = node.commit < evidence.leader().and_then(|leader| leader.commit);
+        let lags = evidence.lags_without_advancing(node) || (lacks_commits && evidence.is_seconds_behind(node));
+        lags && evidence.all_problems().iter().all(|(other, _)| *other != node.id)
     };
     // The leader may have died, although its followers still report it. They do so until their
     // election timeouts expire.
@@ -80,11 +78,6 @@ pub(crate) fn wait_to_diagnose(view: &ClusterView, leader_found_after: Duration)
         _ => return None,
     };
     Some(Wait { what, limit })
-}
-
-/// Whether a member lags by more than the time between two readings explains.
-fn is_seconds_behind(view: &ClusterView, node: &NodeView, per_second: f32) -> bool {
-    view.lag(node).is_some_and(|lag| lag >= LAG_MIN && lag as f32 > 3.0 * per_second)
 }
 
 impl Evidence<'_> {

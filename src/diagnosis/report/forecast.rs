@@ -4,6 +4,8 @@ use serde::Serialize;
 
 use super::{Number, VERSION};
 use crate::diagnosis;
+use crate::diagnosis::gate::Ruling;
+use crate::diagnosis::obstacles::Obstacle;
 use crate::model::narrate::safe;
 use crate::model::{ClusterView, EntriesAtRisk, ExpectedWrites, Forecast, grammar};
 use crate::raft::NodeId;
@@ -62,6 +64,46 @@ impl ForecastDocument {
             at_risk,
             remedy: forecast.remedy.as_ref().map(|remedy| safe(&grammar::print(remedy))),
             text: diagnosis::describe_forecast(view, forecast),
+        }
+    }
+}
+
+/// What `forecast` prints: the answer, and the fields of the forecast.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct RulingDocument {
+    #[serde(flatten)]
+    forecast: ForecastDocument,
+    /// `yes`, `no` or `unknown`.
+    answer: &'static str,
+    obstacles: Vec<ObstacleDocument>,
+    groups: Vec<String>,
+    next_step: Option<String>,
+    assumes_links: bool,
+    unreplicated: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+struct ObstacleDocument {
+    kind: &'static str,
+    members: Vec<String>,
+    text: String,
+}
+
+impl RulingDocument {
+    pub(crate) fn of(view: &ClusterView, ruling: &Ruling, unreplicated: &[String]) -> Self {
+        let obstacle = |obstacle: &Obstacle| ObstacleDocument {
+            kind: obstacle.name(),
+            members: obstacle.members().iter().map(ToString::to_string).collect(),
+            text: safe(&obstacle.to_string()),
+        };
+        Self {
+            forecast: ForecastDocument::of(view, &ruling.forecast),
+            answer: ruling.permission.name(),
+            obstacles: ruling.obstacles.iter().map(obstacle).collect(),
+            groups: ruling.groups.clone(),
+            next_step: ruling.first_step(view),
+            assumes_links: ruling.assumes_links,
+            unreplicated: unreplicated.to_vec(),
         }
     }
 }

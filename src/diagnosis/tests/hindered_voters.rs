@@ -59,7 +59,8 @@ fn voter_is_no_spare_with_any_cause_that_disables_it() {
         assert_eq!(tolerated_failures(&view), Some(usize::from(!is_out)), "{cause:?}");
         assert_eq!(loses_quorum(&view, "crash n2"), is_out, "{cause:?}");
         assert_eq!(refusal(&view, "member remove n2").is_some(), is_out, "{cause:?}");
-        assert_eq!(writes_after(&view, "crash n2") != ExpectedWrites::Continue, is_out, "{cause:?}");
+        let is_behind = matches!(cause, Cause::CatchingUp | Cause::FallingBehind);
+        assert_eq!(writes_after(&view, "crash n2") != ExpectedWrites::Continue, is_out || is_behind, "{cause:?}");
     }
 }
 

@@ -61,20 +61,32 @@ fn risk(at_risk: &EntriesAtRisk) -> String {
 
 /// Formats a complete forecast as sanitized text.
 pub(crate) fn describe_forecast(view: &ClusterView, forecast: &Forecast) -> String {
+    let needs_election = matches!(forecast.writes, ExpectedWrites::Wait { .. });
+    let prediction = describe_prediction(view, forecast);
+    if needs_election && Topology::of(view).assumes_links() {
+        format!("{prediction}; {ASSUMED_LINKS}")
+    } else {
+        prediction
+    }
+}
+
+/// Like [`describe_forecast`], but without what it assumes.
+pub(crate) fn describe_prediction(view: &ClusterView, forecast: &Forecast) -> String {
     let list_nodes = |wanted: &dyn Fn(&NodeView) -> bool| {
         let nodes: Vec<_> = view.nodes.iter().filter(|node| wanted(node)).map(|node| node.id).collect();
         (!nodes.is_empty()).then(|| format_node_ids(&nodes))
     };
     let counts = |node: &NodeView| forecast.can_commit.contains(&node.id);
     let behind = list_nodes(&|node| !counts(node)).filter(|_| !forecast.can_commit.is_empty());
-    let silent = list_nodes(&|node| counts(node) && matches!(node.run_state, RunState::Unreachable { .. }));
-    let needs_election = matches!(forecast.writes, ExpectedWrites::Wait { .. });
-    let assumption = (needs_election && Topology::of(view).assumes_links()).then(|| ASSUMED_LINKS.to_owned());
+    let topology = Topology::of(view);
+    let is_unread = |node: &NodeView| {
+        matches!(node.run_state, RunState::Unreachable { .. }) && topology.vouched_for(node).is_none()
+    };
+    let silent = list_nodes(&|node| counts(node) && is_unread(node));
     let parts = [
         Some(brief_forecast(forecast)),
         behind.map(|behind| format!("{behind} will miss new writes")),
         silent.map(|silent| format!("possibly down: {silent}")),
-        assumption,
         forecast.at_risk.as_ref().map(risk),
         forecast.remedy.as_ref().map(|remedy| match remedy {
             Operation::Restart(node) if view.session.hosting == Hosting::Attached && view.lacks(Feature::Control) => {

@@ -1,6 +1,7 @@
 //! Formats cluster summaries, diagnoses and forecasts as text.
 
 pub(super) mod forecast;
+pub(super) mod gate;
 pub(super) mod reason;
 
 use super::diagnose::{Diagnosis, diagnose};

@@ -105,6 +105,8 @@ pub(super) struct Survey {
     stream_engine: Arc<EngineInfo>,
     suspects: Suspects,
     surveys: u64,
+    /// The internal names of the groups in the last survey.
+    groups: BTreeSet<String>,
 }
 
 impl Survey {
@@ -128,6 +130,7 @@ impl Survey {
             stream_engine: Arc::new(stream_engine),
             suspects: Suspects::default(),
             surveys: 0,
+            groups: BTreeSet::new(),
         }
     }
 }
@@ -167,6 +170,7 @@ impl SurveyGroups for Survey {
                 });
                 return Err(safe(&message.collect::<Vec<_>>().join("; ")));
             }
+            self.groups = groups.iter().map(|group| (*group).clone()).collect();
             let replicas = reports.values().flat_map(|report| report.groups.values());
             let mut unmatched: BTreeSet<_> = replicas.flat_map(RaftzGroup::peer_ids).collect();
             unmatched.retain(|id| self.servers.iter().all(|server| server.id.as_ref() != Some(id)));
@@ -213,6 +217,19 @@ impl SurveyGroups for Survey {
 
     fn reached_limits(&self) -> Vec<ReachedLimit> {
         quotas::reached_limits(&self.servers.iter().map(|server| &server.full).collect::<Vec<_>>())
+    }
+
+    fn unreplicated_on<'a>(&'a mut self, member: &'a str) -> BoxFuture<'a, Vec<String>> {
+        Box::pin(async move {
+            let Some(server) = self.servers.iter_mut().find(|server| server.id.as_deref() == Some(member)) else {
+                return Vec::new();
+            };
+
+            // The streams of a server that does not answer are out of service already.
+            let stored = server.monitor.groups_with_counts().await.unwrap_or_default();
+            let streams = stored.into_iter().map(|(group, _)| group).filter(|group| group.consumer.is_none());
+            streams.filter(|stream| !self.groups.contains(&stream.raft_name)).map(|stream| stream.name()).collect()
+        })
     }
 
     fn unreplicated(&self) -> Option<Unreplicated> {

@@ -647,11 +647,15 @@ impl<'a> Parser<'a> {
     }
 
     fn wait(&mut self) -> Result<Operation, GrammarError> {
-        let expected = "leader, converged, applied NODE INDEX, or down NODE";
+        let expected = "leader, converged, healthy, applied NODE INDEX, or down NODE";
         let word = self.require(expected)?;
         let condition = match word.to_ascii_lowercase().as_str() {
             "leader" => Condition::Leader,
             "converged" => Condition::Converged,
+            "healthy" => {
+                self.example = "wait healthy 3 timeout 5m";
+                Condition::Healthy { voters: self.voter_count()? }
+            }
             "applied" => {
                 self.example = "wait applied n3 120";
                 let node = self.node("a node")?;
@@ -676,6 +680,19 @@ impl<'a> Parser<'a> {
             }
         };
         Ok(Operation::Wait { condition, timeout })
+    }
+
+    /// Reads the number of voters, if the next word begins with a digit.
+    fn voter_count(&mut self) -> Result<Option<usize>, GrammarError> {
+        if !self.rest.trim_start().starts_with(|first: char| first.is_ascii_digit()) {
+            return Ok(None);
+        }
+        let expected = "a number of voters, or timeout and a duration";
+        let word = self.require(expected)?;
+        match word.parse() {
+            Ok(0) | Err(_) => Err(self.unexpected(word, expected)),
+            Ok(voters) => Ok(Some(voters)),
+        }
     }
 
     fn topic(&mut self) -> Result<Topic, GrammarError> {

@@ -54,6 +54,7 @@ pub(super) const HELP: &[(&str, &str)] = &[
     ("load stop", "stop the load"),
     ("wait leader [timeout TIME]", "wait until a majority follows a leader; by default for at most 30s of real time"),
     ("wait converged [timeout TIME]", "wait until all running nodes have applied the leader's last entry"),
+    ("wait healthy [VOTERS] [timeout TIME]", "wait until every member takes part and keeps up, and no link is broken"),
     ("wait applied NODE INDEX [timeout TIME]", "wait until a node has applied this index"),
     ("wait down NODE [timeout TIME]", "wait until a node is down"),
     ("status", "show the state of the cluster"),

@@ -92,6 +92,8 @@ fn documented_command_lines_parse_to_expected_operations() {
         ("load 200/s", Operation::Load { per_second: 200, duration: None }),
         ("load stop", Operation::LoadStop),
         ("wait converged", wait(Condition::Converged)),
+        ("wait healthy", wait(Condition::Healthy { voters: None })),
+        ("wait healthy 5", wait(Condition::Healthy { voters: Some(5) })),
         (
             "wait converged timeout 10s",
             Operation::Wait { condition: Condition::Converged, timeout: Duration::from_secs(10) },
@@ -154,7 +156,7 @@ fn parse_errors_point_at_offending_word_and_say_what_was_expected() {
         (
             "wait lader",
             5,
-            "`lader`: expected leader, converged, applied NODE INDEX, or down NODE, for example `wait leader`",
+            "`lader`: expected leader, converged, healthy, applied NODE INDEX, or down NODE, for example `wait leader`",
         ),
         (
             "wait applied n3",

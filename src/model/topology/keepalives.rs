@@ -10,6 +10,10 @@ use crate::util::time::ClusterDuration;
 /// How long a process may take to connect to all its peers.
 const CONNECTING_TIME: ClusterDuration = ClusterDuration::from_secs(3);
 
+/// A firewall that drops only packets to the peer port lets one more round of keepalives through. They
+/// travel from that port, and TCP stops sending only once they go unacknowledged.
+const LAST_ROUND: ClusterDuration = ClusterDuration::from_secs(2);
+
 impl Topology<'_> {
     fn peers_heard(&self, node: &NodeView) -> Option<PeersHeard> {
         if self.is_reporting(node) { node.vitals.polling.as_ref()?.peers_heard } else { None }
@@ -31,6 +35,14 @@ impl Topology<'_> {
 
     pub(super) fn gets_keepalives(&self, sender: &NodeView, receiver: &NodeView) -> bool {
         self.hears_all(receiver) && !self.is_absent(sender)
+    }
+
+    /// Returns how long before the receiver's report a link is known to have worked, by its keepalives.
+    pub(super) fn keepalive_age(&self, sender: &NodeView, receiver: &NodeView) -> Option<ClusterDuration> {
+        if !self.gets_keepalives(sender, receiver) {
+            return None;
+        }
+        Some(self.peers_heard(receiver)?.within + receiver.vitals.polling.as_ref()?.counters_age? + LAST_ROUND)
     }
 
     /// Returns for how long one follower has not heard another, if that is certain.

@@ -101,10 +101,14 @@ impl Topology<'_> {
         !self.is_cut(one, other) && !self.is_cut(other, one)
     }
 
+    /// Whether this console runs our own nodes, and so has made every fault that there is.
+    pub(super) fn knows_all_faults(&self) -> bool {
+        self.view.session.hosting != Hosting::Attached && self.view.has(Feature::Probes)
+    }
+
     /// Whether there are links between voters that work only by assumption, because nothing shows them.
     pub(crate) fn assumes_links(&self) -> bool {
-        // A console that runs our own nodes has made every fault that there is.
-        if self.view.session.hosting != Hosting::Attached && self.view.has(Feature::Probes) {
+        if self.knows_all_faults() {
             return false;
         }
 

@@ -8,15 +8,19 @@
 //! | `disks.rs` | whether a member's disk keeps it from storing entries |
 //! | `links.rs` | whether each direction of a link works, and whether a console has cut it |
 //! | `keepalives.rs` | the same between followers, on an engine that counts keepalives |
+//! | `progress.rs` | whether a member keeps up with its leader |
+//! | `confirmation.rs` | whether members and links were seen to work since some moment |
 //! | `quorum.rs` | whether a majority remains, now or after an operation |
 //!
 //! Report ages are measured against the newest report, so that a console that loses its network
 //! does not diagnose a cluster failure.
 
+mod confirmation;
 mod disks;
 mod keepalives;
 pub(crate) mod links;
 pub(crate) mod members;
+mod progress;
 pub(crate) mod quorum;
 
 use std::time::Duration;

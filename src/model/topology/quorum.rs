@@ -237,8 +237,9 @@ impl Topology<'_> {
             .is_some_and(|leader| !self.are_connected(leader.id, node.id) || self.is_heard_only_by_followers(node));
         let is_explained = is_parted || self.view.session.hosting == Hosting::InProcess;
 
-        // Others may hear a member that this console cannot read, but only it knows its disk and its links.
-        let best = if node.is_running() { Ability::Able } else { Ability::InDoubt };
+        // Others may hear a member that this console cannot read, but only autopilot knows more of it.
+        let is_known = node.is_running() || self.vouched_for(node).is_some();
+        let best = if is_known { Ability::Able } else { Ability::InDoubt };
         match self.presence(node) {
             Presence::Silent { .. } if is_explained => best,
             Presence::Silent { lasted } if lasted > self.timeouts(LEADERLESS_STALL) => Ability::Absent,

@@ -7,9 +7,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::availability;
+use crate::diagnosis::obstacles::keeping_from_health;
+use crate::diagnosis::{describe_membership, describe_obstacles};
 use crate::model::topology::Topology;
 use crate::model::{
-    Answer, ClusterView, Condition, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode, message,
+    Answer, ClusterView, Condition, Hosting, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode,
+    message,
 };
 use crate::raft::{NodeId, format_node_ids};
 use crate::util::units::or_dash;
@@ -31,11 +34,11 @@ pub(super) fn resolve(
 ) -> Vec<(OperationId, Answer)> {
     let mut settled = Vec::new();
     waits.retain(|wait| {
-        let answer = match evaluate(wait, view, &fresh) {
+        let answer = match evaluate(wait, view, now, &fresh) {
             Ok(text) => Answer::Done(text),
-            Err(reason) if now.saturating_duration_since(wait.started) >= wait.timeout => Answer::TimedOut {
-                message: format!("condition not met within {} s: {reason}", wait.timeout.as_secs_f32()).into(),
-            },
+            Err(reason) if now.saturating_duration_since(wait.started) >= wait.timeout => {
+                timed_out(wait.timeout, &reason)
+            }
             // New reports may show that the condition can no longer be met.
             Err(_) => match impossible(wait.condition, view).or_else(|| entry_unreachable(wait, view, &fresh)) {
                 Some(refused) => refused.into(),
@@ -48,6 +51,11 @@ pub(super) fn resolve(
     settled
 }
 
+/// Returns the answer to a wait whose time is up.
+pub(crate) fn timed_out(timeout: Duration, reason: &str) -> Answer {
+    Answer::TimedOut { message: format!("condition not met within {} s: {reason}", timeout.as_secs_f32()).into() }
+}
+
 /// Returns an error if the condition cannot be met by waiting alone.
 pub(super) fn impossible(condition: Condition, view: &ClusterView) -> Option<Refused> {
     let is_member = |node: NodeId| {
@@ -57,7 +65,7 @@ pub(super) fn impossible(condition: Condition, view: &ClusterView) -> Option<Ref
         (!view.nodes.is_empty() && view.node(node).is_none()).then(|| Refused::new(RefusalCode::UnknownNode, reason()))
     };
     match condition {
-        Condition::Leader | Condition::Converged => availability::cannot_lead(view)
+        Condition::Leader | Condition::Converged | Condition::Healthy { .. } => availability::cannot_lead(view)
             .map(|reason| Refused::new(RefusalCode::NoLeader, format!("the condition cannot be met: {reason}"))),
         Condition::Applied { node, index } => is_member(node).or_else(|| {
             // Someone else may restart a remote node, so waiting for it can still succeed. Fail
@@ -110,7 +118,12 @@ fn fresh_reports<'a>(
     Ok(reports)
 }
 
-fn evaluate(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) -> bool) -> Result<String, String> {
+fn evaluate(
+    wait: &Wait,
+    view: &ClusterView,
+    now: Instant,
+    fresh: &impl Fn(NodeId, Instant) -> bool,
+) -> Result<String, String> {
     match wait.condition {
         Condition::Leader => {
             // Fresh reports from a majority are enough, so an unresponsive node does not delay the
@@ -148,6 +161,19 @@ fn evaluate(wait: &Wait, view: &ClusterView, fresh: &impl Fn(NodeId, Instant) ->
             let of_all =
                 if reports.len() < view.nodes.len() { format!(" of {}", view.nodes.len()) } else { String::new() };
             Ok(format!("{}{of_all} nodes are at {}{state}", reports.len(), or_dash(last)))
+        }
+        Condition::Healthy { voters } => {
+            let since = view.pace.to_cluster(now.saturating_duration_since(wait.started));
+            let obstacles = keeping_from_health(view, voters, since);
+            if !obstacles.is_empty() {
+                return Err(describe_obstacles(&obstacles, &[]));
+            }
+
+            // Nodes in this process have no connection whose age would date their reports.
+            if view.session.hosting != Hosting::Attached {
+                fresh_reports(wait, view, fresh)?;
+            }
+            Ok(format!("the cluster is healthy, with {}", describe_membership(view)))
         }
         Condition::Applied { node, index } => {
             let reports = fresh_reports(wait, view, fresh)?;

@@ -41,6 +41,11 @@ impl DryRun {
         if let Supported::No(reason) = policy::support_for(operation, &self.capabilities) {
             return Err(Refused::new(RefusalCode::Unsupported, reason));
         }
+        self.check_against_cluster(operation)
+    }
+
+    /// Checks an operation as if this console could run it.
+    pub(crate) fn check_against_cluster(&self, operation: &Operation) -> Result<(), Refused> {
         let view = &self.view;
         let leader = view.leader().map(|leader| leader.id);
         let members = Members::new(view.nodes.iter().map(|node| node.id).collect(), leader, view);

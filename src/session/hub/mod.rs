@@ -14,7 +14,7 @@ mod availability;
 pub(crate) mod backups;
 mod client_mode;
 pub(crate) mod clients;
-mod conditions;
+pub(crate) mod conditions;
 mod connect;
 mod crashes;
 mod divergence;

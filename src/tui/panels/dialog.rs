@@ -18,7 +18,7 @@ use super::{header, health, prompt};
 use crate::diagnosis;
 use crate::model::grammar::DEFAULT_ARM_DURATION;
 use crate::model::impact::{self, Impact};
-use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, policy, values};
+use crate::model::{Access, ClusterView, Hosting, Operation, SessionMode, Target, policy, values};
 use crate::raft::NodeId;
 use crate::tui::action::{self, Action, DialogAction};
 use crate::tui::availability;
@@ -777,8 +777,9 @@ fn draw_refusal(state: &State, refusal: &Refusal, theme: &Theme, area: Rect, buf
 }
 
 fn draw_preview(state: &State, preview: &Preview, theme: &Theme, area: Rect, buf: &mut Buffer) {
-    let lines =
+    let mut lines =
         impact_lines(state, &preview.impact, &preview.expected, "", theme.style(Slot::Warn), theme, text_width(area));
+    push_stop_answer(&mut lines, state, &preview.operation, theme, text_width(area));
     let below = draw_body(state, theme, area, buf, "Fault", &lines, 2);
     let mut writer = LineWriter::new(buf, below, 1, state);
     writer.write("Enter: do it", theme.style(Slot::Key)).write("  Esc: cancel", theme.style(Slot::Muted));
@@ -805,6 +806,15 @@ fn impact_lines(
     lines
 }
 
+/// Adds the answer that the details of a member give, if the operation crashes that member.
+fn push_stop_answer(lines: &mut Vec<Vec<Span>>, state: &State, operation: &Operation, theme: &Theme, available: u16) {
+    if let Operation::Crash(Target::Node(member)) | Operation::CrashFor { target: Target::Node(member), .. } = operation
+    {
+        let answer = diagnosis::describe_stop(&state.view, *member);
+        push_labeled(lines, theme, available, "may stop", &answer, theme.style(Slot::Text));
+    }
+}
+
 fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf: &mut Buffer) {
     let impact = &confirm.impact;
     let takes = match (impact.loses_leader, impact.loses_quorum) {
@@ -814,7 +824,9 @@ fn draw_confirm(state: &State, confirm: &Confirm, theme: &Theme, area: Rect, buf
         (false, false) if matches!(confirm.operation, Operation::Members(_)) => "changes the members",
         (false, false) => "a drill in PRODUCTION",
     };
-    let lines = impact_lines(state, impact, &confirm.expected, takes, theme.style(Slot::Bad), theme, text_width(area));
+    let mut lines =
+        impact_lines(state, impact, &confirm.expected, takes, theme.style(Slot::Bad), theme, text_width(area));
+    push_stop_answer(&mut lines, state, &confirm.operation, theme, text_width(area));
     let below = draw_body(state, theme, area, buf, "Confirm", &lines, 3);
     let mut writer = LineWriter::new(buf, below, 1, state);
     let label = format!("type {} to do it: ", impact.confirmation);

@@ -5,6 +5,7 @@ use ratatui::layout::Rect;
 use ratatui::widgets::Widget;
 
 use super::{clients, comparison, diagnosis, entry, forecasts, inspector, journal, links, messages, safety};
+use crate::diagnosis::describe_stop;
 use crate::model::{Feature, Topic};
 use crate::tui::action::OverlayAction;
 use crate::tui::effect::{ClipboardContent, Effect};
@@ -143,6 +144,8 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
         Detail::Node => match state.selected_node() {
             Some(node) => {
                 let mut lines = inspector::run_state_lines(&context, node, text_width);
+                let answer = describe_stop(&state.view, node.id);
+                lines.extend(labeled("may stop", &answer, Slot::Text, theme, text_width));
                 lines.extend(inspector::fault_lines(&context, node, text_width));
                 lines.extend(journal::lines(state, theme, node, text_width));
                 lines.extend(inspector::node_lines(&context, node, text_width));

@@ -138,7 +138,7 @@ fn long_help_of_a_command_that_connects_starts_with_examples_and_has_every_flag(
 fn only_short_help_omits_specialist_commands_and_flags() {
     let shell = Shell::new();
     let completions = shell.ok("raft-tui completions bash");
-    for (command, word) in [("", "forecast"), ("", "--no-mouse"), ("sim", "--shrink"), ("why", "--http-port")] {
+    for (command, word) in [("", "trace"), ("", "--no-mouse"), ("sim", "--shrink"), ("why", "--http-port")] {
         assert!(!shell.ok(&format!("raft-tui {command} -h")).contains(word), "{word}");
         assert!(shell.ok(&format!("raft-tui {command} --help")).contains(word), "{word}");
         assert!(completions.contains(word), "{word}");

@@ -29,6 +29,7 @@ read a
 read via nobody a
 wait applied one 1
 wait converged
+wait healthy
 read local via two a
 status
 why

@@ -69,8 +69,10 @@ fn list(cluster: &Cluster, pods: &[Value]) {
 fn member_without_a_pod_is_down_unless_kubectl_fails() {
     let mut cluster = start();
     let dir = &cluster.root.path().to_owned();
+    expect(dir, "forecast crash n2", 0, "yes: ");
     list(&cluster, &[pod(1, 1), pod(2, 2)]);
     expect(dir, "check --expect 3", 1, "this console cannot reach n3: no pod in lab that matches app=db");
+    expect(dir, "forecast crash n2", 7, "unknown: this console cannot read n3");
     stop(&mut cluster, 3);
     expect(dir, "check --expect 3", 1, "n3 does not respond");
     stop(&mut cluster, 2);

@@ -97,8 +97,11 @@ fn proxy_shows_dead_members_and_its_own_failure_is_unknown() {
     assert!(command.output().is_ok_and(|output| output.status.success()));
     let _watch = Watch::start(dir);
     wait_for_status(dir, "3 of 3");
+    expect(dir, "ctl wait healthy 3", 0, "healthy");
+    expect(dir, "forecast crash n2", 0, "yes: ");
     cluster.terminate(3);
     expect(dir, "check --expect 3", 1, "n3 does not respond (connection refused)");
+    expect(dir, "forecast crash n2", 1, "because n3");
     cluster.terminate(2);
     expect(dir, "check --expect 3", 2, "stalled");
     drop(proxy);

@@ -71,7 +71,7 @@ pub(super) fn spec(situation: &Situation) -> Spec {
 pub(super) struct Cluster {
     pub situation: Situation,
     pub owner: Session,
-    console: Session,
+    pub console: Session,
     outside: Arc<Mutex<Outside>>,
     standing: Vec<Fault>,
     origin: Instant,
@@ -115,7 +115,7 @@ impl Cluster {
         self.console.latest()
     }
 
-    async fn begin(&mut self, fault: Fault) {
+    pub(super) async fn begin(&mut self, fault: Fault) {
         self.standing.push(fault);
         self.tell_links();
         if let Some(line) = injection(fault) {

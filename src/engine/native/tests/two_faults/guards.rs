@@ -1,10 +1,12 @@
 //! Asks the console's guards about each operation, and then runs it to find out whether they were right.
 
-use super::cluster::{Cluster, Situation, injection};
+use super::cluster::{Cluster, Situation, TIME_TO_SHOW, injection};
 use super::experiment::Experiment;
 use super::screen::is_observable;
-use crate::diagnosis::forecast;
-use crate::model::{ClusterView, ExpectedWrites, MemberPlan, Operation, grammar, impact};
+use crate::diagnosis::gate::{Permission, judge};
+use crate::diagnosis::obstacles::keeping_from_health;
+use crate::diagnosis::{describe_ruling, forecast};
+use crate::model::{ClusterView, ExpectedWrites, MemberPlan, Operation, Pace, grammar, impact};
 use crate::support::fault_pairs::Fault;
 use crate::support::incidents::Tally;
 
@@ -62,6 +64,32 @@ fn repairs(situation: &Situation) -> Vec<String> {
         }
     }
     lines
+}
+
+/// Asks whether each member may stop, and stops it.
+pub(super) fn try_stops(cluster: &Cluster, view: &ClusterView, writes_work: bool, tally: &mut Tally) {
+    let situation = &cluster.situation;
+    let leader = cluster.owner.latest().leader().map(|leader| leader.id);
+    let is_all_in_sight = !situation.faults.iter().any(|fault| matches!(fault, Fault::Hide(_)));
+    for member in situation.members() {
+        let line = format!("crash n{member}");
+        let ruling = judge(view, &grammar::parse(&line).expect("the line should be valid"));
+        let context = || format!("{situation:?}, {leader:?} leads: `{line}`: {}", describe_ruling(&ruling));
+        if ruling.permission == Permission::Yes {
+            let goes_on = Experiment::new(situation, leader).accepts_write_after(&line);
+            tally.check("writes go on after a yes", goes_on, context);
+        }
+
+        if situation.faults.is_empty() || (writes_work && is_all_in_sight && !situation.runs(member)) {
+            let is_yes = ruling.permission == Permission::Yes;
+            tally.check("any member of a healthy cluster may stop, and so may one that has", is_yes, context);
+        }
+    }
+
+    // The faults have had the time to show, so that no evidence from before them is new.
+    let is_whole = keeping_from_health(view, None, Pace::REAL.to_cluster(TIME_TO_SHOW)).is_empty();
+    let context = || format!("{situation:?}");
+    tally.check("the cluster is healthy only without a fault", is_whole == situation.faults.is_empty(), context);
 }
 
 pub(super) fn try_operations(cluster: &Cluster, view: &ClusterView, tally: &mut Tally) {

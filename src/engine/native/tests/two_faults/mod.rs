@@ -6,6 +6,7 @@ mod experiment;
 mod guards;
 mod records;
 mod screen;
+mod young_faults;
 
 use self::cluster::{Cluster, Situation};
 use crate::raft::rng::Rng;
@@ -22,6 +23,7 @@ async fn try_situation(situation: &Situation, tally: &mut Tally) {
     screen::compare_outputs(situation, &view, tally);
     screen::compare_verdicts(&cluster, &view, writes_work, tally);
     screen::compare_findings(&cluster, &view, tally);
+    guards::try_stops(&cluster, &view, writes_work, tally);
     if writes_work {
         guards::try_operations(&cluster, &view, tally);
     } else {
