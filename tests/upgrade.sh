@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Upgrades clusters of the last release to this checkout, node by node, while clients write.
-# That release is built from the git history, into target/releases/.
+# That release is built from the git history, into target/releases/. With --build, that is all.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -16,5 +16,6 @@ if [ ! -x "$checkout/raft-tui" ]; then
   cargo build --locked --manifest-path "$checkout/Cargo.toml" --target-dir target/releases/build
   cp target/releases/build/debug/raft-tui "$checkout/"
 fi
+[ "${1:-}" != --build ] || exit 0
 RAFT_TUI_EARLIER=$checkout/raft-tui cargo test --profile full --all-features --locked --test it -- \
   --ignored --nocapture --test-threads 1 compat::nightly::

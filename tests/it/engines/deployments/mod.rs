@@ -7,6 +7,8 @@ mod generated;
 mod glance;
 #[cfg(target_os = "linux")]
 mod live;
+#[cfg(target_os = "linux")]
+mod maintenance;
 mod outputs;
 mod recorded;
 pub mod replies;

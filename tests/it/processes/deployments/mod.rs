@@ -19,6 +19,7 @@ use crate::support::shell::Shell;
 use crate::support::wait::{TIMEOUT, retry, until};
 
 const PAGE: &str = include_str!("../../../../docs/operating/deploying.md");
+const MAINTENANCE: &str = include_str!("../../../../docs/guide/maintenance.md");
 const UNIT: &str = include_str!("../../../../deploy/raft-tui.service");
 const DOCKERFILE: &str = include_str!("../../../../deploy/Dockerfile");
 const COMPOSE: &str = include_str!("../../../../deploy/compose.yaml");
@@ -339,9 +340,9 @@ fn compose_cluster_works_through_mapped_ports() {
 }
 
 #[test]
-#[ignore = "needs root, iproute2 and curl"]
+#[ignore = "needs root, iproute2, curl and jq"]
 fn stateful_set_takes_ids_from_pod_names_and_probes_need_no_token() {
-    if !require(&[Need::Program("curl")]) {
+    if !require(&[Need::Program("curl"), Need::Program("jq")]) {
         return;
     }
     let documents = YamlLoader::load_from_str(KUBERNETES).expect("the YAML should parse");
@@ -370,22 +371,24 @@ fn stateful_set_takes_ids_from_pod_names_and_probes_need_no_token() {
     probe(&cluster, "livenessProbe", 200);
 }
 
-/// Asserts that the manual's rollout loop waits while a pod is down. `kubectl` is replaced with a
+/// Asserts that the manual's rollout stops at a pod that does not come back. `kubectl` is replaced with a
 /// stub that only prints what it would delete.
 fn assert_rollout_waits_for_a_stopped_pod(cluster: &mut Deployment) {
-    let rollout = PAGE
-        .split("```")
-        .find_map(|block| block.strip_prefix("sh\nfor pod"))
-        .expect("the manual should have a rollout loop");
-    let script = format!(
-        r#"kubectl() {{ if [ "$1" = exec ]; then "${{@:4}}"; else echo "$*"; fi; }}
-           sleep() {{ echo waiting; exit 1; }}
-           for pod{rollout}"#
-    );
-    assert!(cluster.eventually(3, &script).contains_all(&["delete pod raft-2", "delete pod raft-0"]));
+    let script_with = |page: &'static str, text: &str| {
+        let mut scripts = page.split("```").filter_map(|block| block.strip_prefix("bash\n"));
+        scripts.find(|script| script.contains(text)).expect("the manual should have this script")
+    };
+    cluster.shell.write("raft3/restart-cluster", script_with(MAINTENANCE, "Usage: restart-cluster"));
+    cluster.shell.write("raft3/restart-member", script_with(PAGE, "kubectl delete pod"));
+    let script = r#"kubectl() { echo "$*"; }; export -f kubectl; bash restart-cluster 3 bash restart-member"#;
+    let healthy = cluster.eventually(3, &format!("WAIT=20s; export WAIT; {script}"));
+    assert!(healthy.contains_all(&["delete pod raft-0 ", "delete pod raft-1 ", "delete pod raft-2 "]), "{healthy:?}");
+
     cluster.running.remove(&1);
-    let degraded = finish(&mut cluster.on(3, &script));
-    assert!(degraded.contains_all(&["waiting"]) && !degraded.contains_all(&["delete pod"]), "{degraded:?}");
+    cluster.eventually(3, "raft-tui status | grep '2 of 3 nodes up'");
+    let degraded = finish(&mut cluster.on(3, &format!("WAIT=3s; export WAIT; {script}")));
+    assert!(degraded.code != 0 && !degraded.contains_all(&["delete pod raft-1"]), "{degraded:?}");
+    assert!(!degraded.contains_all(&["delete pod raft-2"]), "{degraded:?}");
     cluster.start(1);
 }
 
