@@ -256,16 +256,17 @@ impl ClusterHistory {
         self.interruptions.iter().filter(move |outage| outage.ended.is_none_or(|ended| ended > since))
     }
 
-    /// Makes the latest leaders those that a session knew at one moment. The news of an election can
-    /// reach it after a view that is younger than the election.
-    pub(crate) fn date_leaders_as(&mut self, recorded: &StatusHistory) {
-        let Some(newest) = recorded.elections.iter().map(|(term, _)| *term).max() else { return };
-        self.leaders.retain(|led| led.term <= newest);
+    /// Returns the latest `depth` leaders as a session knew them at one moment, if it knew any. It learns
+    /// of an election from a view and from an event, in either order, and their times differ.
+    pub(crate) fn leaders_as_known(&self, recorded: &StatusHistory, depth: usize) -> Option<Vec<PastLeader>> {
+        let newest = recorded.elections.iter().map(|(term, _)| *term).max()?;
+        let mut leaders: Vec<_> = latest(&self.leaders, depth, |led| led.term <= newest).copied().collect();
         for (term, since) in &recorded.elections {
-            if let Some(led) = self.leaders.iter_mut().rfind(|led| led.term == *term) {
+            if let Some(led) = leaders.iter_mut().rfind(|led| led.term == *term) {
                 led.since = *since;
             }
         }
+        Some(leaders)
     }
 
     /// Returns the history as it was known at `now`, with the latest `depth` items of each kind.

@@ -438,8 +438,10 @@ impl Replay {
         let after = || self.records.iter().find_map(|recorded| view_in(&recorded.record));
         let mut view = here.or_else(before).or_else(after).unwrap_or_default();
         let mut past = self.past.until(view.now, self.depth);
-        if let Some(recorded) = &view.history.recorded {
-            past.date_leaders_as(recorded);
+        if let Some(recorded) = &view.history.recorded
+            && let Some(leaders) = self.past.leaders_as_known(recorded, self.depth)
+        {
+            past.leaders = leaders;
         }
         let journals = self.journals.iter().rfind(|(since, _)| *since <= view.version);
         view.history = Arc::new(ClusterHistory {
