@@ -66,6 +66,8 @@ async fn replay_of_an_attached_cluster_equals_its_session() {
     let view = cluster.until("the journals are read", |view| view.history.journals.known.len() == 3).await;
     assert!(!view.history.journals.events.is_empty());
 
+    // A console takes what it finds in its first seconds for older than itself, and cannot measure that.
+    cluster.until("the console has watched for a while", |view| view.watched().as_micros() > 3_000_000).await;
     let leader = cluster.until("a leader is known", |view| view.leader().is_some()).await.leader().unwrap().id;
     nodes.kill(leader.0);
     cluster
@@ -75,6 +77,11 @@ async fn replay_of_an_attached_cluster_equals_its_session() {
     let has_restarted =
         |view: &ClusterView| view.history.incidents.iter().any(|it| it.is_restart && it.bound != Bound::AtLeast);
     cluster.until("the restart ends the incident", has_restarted).await;
+    let has_recovered = |view: &ClusterView| {
+        raft_tui::diagnosis::verdict(view).is_healthy()
+            && view.history.interruptions.iter().all(|it| it.ended.is_some())
+    };
+    cluster.until("the outage is over", has_recovered).await;
 
     witness.finish().await.check_replay(usize::MAX).unwrap_or_else(|error| panic!("{error}"));
 }

@@ -9,7 +9,7 @@ use raft_tui::diagnosis::diagnose;
 use raft_tui::diagnosis::report::status::StatusDocument;
 use raft_tui::diagnosis::report::why::WhyDocument;
 use raft_tui::model::grammar::Grammar;
-use raft_tui::model::{ClusterEvent, ClusterView, Incident, Target, Topic};
+use raft_tui::model::{ClusterEvent, ClusterEventKind, ClusterView, Incident, Interruption, Target, Topic};
 use raft_tui::recording::{DEFAULT_LIMIT_BYTES, Record, Recording, SessionRecorder};
 use raft_tui::session::Session;
 use raft_tui::tui::replay::Replay;
@@ -92,11 +92,15 @@ fn past(view: &ClusterView, has_final_names: bool) -> String {
 }
 
 impl Recorded {
-    /// Whether the last view has changed no incident. Events pass through one more task than views,
-    /// so those that make a change can arrive after the view that shows it.
+    /// Whether the last view has changed no incident, and comes after the event of each outage. Events pass
+    /// through one more task than views, so those that make a change can arrive after the view that shows it.
     fn has_settled(&self) -> bool {
         let [.., before, last] = self.views.as_slice() else { return true };
-        before.history.incidents == last.history.incidents
+        let is_measured = |it: &&Interruption| it.ended.is_some() && !it.is_lower_bound && it.logged.is_none();
+        let measured = last.history.interruptions.iter().filter(is_measured).count();
+        let earlier = self.events.iter().filter(|(views, _)| *views < self.views.len());
+        let reported = earlier.filter(|(_, event)| matches!(event.kind, ClusterEventKind::Outage(_))).count();
+        before.history.incidents == last.history.incidents && reported >= measured
     }
 
     /// Returns a replay, by way of a file, that has the view number `n` at millisecond `n`.
