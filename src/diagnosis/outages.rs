@@ -1,4 +1,4 @@
-//! Decides when each write outage began and ended, and what caused it.
+//! Decides when each write outage began and ended.
 //!
 //! An outage begins with the fault if the console injected it, and otherwise with the last sign of a
 //! working leader. It ends with the next commit. Views only show that there is an outage: the times
@@ -8,10 +8,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::evidence::{Evidence, is_known, unreachable_problem};
-use super::paper_rules;
-use super::reasons::reason::{NodeProblem, Reason};
-use super::verdict::{Verdict, is_electing, verdict};
+use super::evidence::{Evidence, is_known};
+use super::outage_causes::lasting_cause;
+use super::verdict::{Verdict, verdict};
 use crate::model::topology::Presence;
 use crate::model::topology::report_age;
 use crate::model::{
@@ -338,45 +337,4 @@ const fn is_from_leader(event: &Event) -> bool {
 
 pub(super) const fn is_transfer(event: &Event) -> bool {
     matches!(event.cause, Cause::Message { kind: MessageKind::TimeoutNow, .. })
-}
-
-/// Returns why writes are blocked, unless the view only shows a stage of an ordinary election.
-fn lasting_cause(view: &ClusterView) -> Option<Reason> {
-    // As the last report of a dead leader ages, its followers appear to be the silent ones.
-    let evidence = Evidence::of(view);
-    if evidence.leader().is_some_and(|leader| leader.failure().is_some()) {
-        return None;
-    }
-    let reason = evidence.obstacle()?.clone();
-    let is_slow =
-        |(_, problem): &(NodeId, NodeProblem)| matches!(problem, NodeProblem::Disk { .. } | NodeProblem::Link { .. });
-    let awaits_first_commit = matches!(reason, Reason::NotReplicated { .. } | Reason::EarlierTerm { .. })
-        && is_electing(view)
-        && !reason.problems().iter().any(is_slow);
-    (!reason.is_transient() && !awaits_first_commit).then_some(reason)
-}
-
-/// Returns what caused an outage. An election is the remedy for a lost leader, and never the cause.
-pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reason {
-    let view = &*outage.view;
-    let lost_leader = || {
-        let leader = past.leaders.iter().rfind(|led| led.since <= outage.began)?;
-        let evidence = Evidence::of(view);
-        if evidence.leader().is_some_and(|current| current.term == Some(leader.term) && current.failure().is_none()) {
-            return None;
-        }
-        if let Some(reason) = paper_rules::disruption(past, leader.term) {
-            return Some(reason);
-        }
-        let leader = leader.leader;
-        // A new leader counts every node as up for its first election timeout.
-        let problem = view
-            .node(leader)
-            .and_then(|node| evidence.presence_problem(node).or_else(|| unreachable_problem(node, None)));
-        Some(Reason::LeaderLost { leader, problems: problem.map(|problem| (leader, problem)).into_iter().collect() })
-    };
-    lasting_cause(view)
-        .or_else(lost_leader)
-        .or_else(|| Evidence::of(view).obstacle().cloned())
-        .unwrap_or(Reason::NoLeader { not_reporting: Vec::new() })
 }

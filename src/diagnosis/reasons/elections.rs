@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use super::reason::{NodeProblem, Reason};
 use crate::diagnosis::Kind;
 use crate::diagnosis::evidence::Evidence;
-use crate::diagnosis::outages::{is_transfer, outage_cause};
+use crate::diagnosis::outage_causes::outage_cause;
+use crate::diagnosis::outages::is_transfer;
 use crate::diagnosis::verdict::{Verdict, verdict};
 use crate::model::journal::unplanned_restarts;
 use crate::model::{

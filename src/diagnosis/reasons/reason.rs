@@ -465,6 +465,16 @@ pub enum Reason {
     },
     /// The servers' logs show a period without a leader.
     LoggedOutage(LoggedOutage),
+    /// The cause of a past outage was these incidents. They cost the majority, or else the leader.
+    Incidents {
+        cost_majority: bool,
+        texts: Vec<String>,
+    },
+    /// The cause of a past outage was a planned change of leader.
+    HandedOver {
+        from: NodeId,
+        to: NodeId,
+    },
     /// The cause of a past outage was the loss of its leader.
     LeaderLost {
         leader: NodeId,
@@ -650,6 +660,8 @@ impl Reason {
             Self::FaultTolerance { .. } => "may-fail",
             Self::Interrupted { .. }
             | Self::InterruptedEarlier { .. }
+            | Self::Incidents { .. }
+            | Self::HandedOver { .. }
             | Self::LeaderLost { .. }
             | Self::LoggedOutage(_) => "interrupted",
             Self::NeverInterrupted { .. } => "never-interrupted",

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
+use crate::diagnosis::Kind;
 use crate::diagnosis::{HistoryTracker, count_up, diagnose};
 use crate::model::{Backlog, ClusterView, ConnectFailure, Polling, RunState, Topic};
+use crate::model::{ClusterHistory, FaultKind, Incident, Interruption, PastLeader};
 use crate::raft::{NodeId, Role, Term};
 use crate::support::views::attached;
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
+use std::sync::Arc;
 
 /// Returns five polled members that all name `leader`.
 pub(super) fn polled(now: ClusterTime, leader: u64, term: u64) -> ClusterView {
@@ -111,4 +114,58 @@ fn slow_failover_is_not_blamed_on_the_followers_of_the_dead_leader() {
     }
     let why = why_outage(view);
     assert!(why.contains("the leader was lost: n3 does not respond"), "{why}");
+}
+
+/// Returns the cause of an outage from 10 s to 12 s among five voters, in which n1 took over from n3.
+fn cause_among(incidents: &[(u64, Kind, u64, Option<u64>)], is_transfer: bool) -> String {
+    let at = ClusterTime::from_secs;
+    let incident = |(member, kind, began, ended): &(u64, Kind, u64, Option<u64>)| {
+        let text = format!("n{member} {}", kind.name());
+        Incident {
+            ended: ended.map(at),
+            ..Incident::new(vec![NodeId(*member)], FaultKind::Found(*kind), text, at(*began))
+        }
+    };
+    let led = |leader, term, since| PastLeader { leader: NodeId(leader), term: Term(term), since: at(since) };
+    let past = ClusterHistory {
+        leaders: vec![led(3, 7, 1), led(1, 8, 12)],
+        transfers: if is_transfer { vec![Term(8)] } else { Vec::new() },
+        incidents: incidents.iter().map(incident).collect(),
+        ..ClusterHistory::default()
+    };
+    let outage = Interruption {
+        began: at(10),
+        noticed: None,
+        elected: None,
+        ended: Some(at(12)),
+        view: Arc::new(polled(at(12), 1, 8)),
+        is_lower_bound: false,
+        logged: None,
+    };
+    crate::diagnosis::outage_cause(&past, &outage).to_string()
+}
+
+#[test]
+fn cause_is_the_incidents_that_cost_the_leader_or_the_majority() {
+    let leader = (3, Kind::Isolated, 10, Some(30));
+    let others = [(4, Kind::Unreachable, 2, None), (5, Kind::LinkDown, 5, Some(12))];
+    let lost = "the leader was lost: n3 isolated";
+    assert_eq!(cause_among(&[leader], false), lost);
+    assert_eq!(cause_among(&[others[0], leader], false), lost);
+    assert_eq!(
+        cause_among(&[leader, others[0], others[1]], false),
+        "no majority was left: n4 unreachable; n5 link-down; n3 isolated"
+    );
+
+    // What was over, came later, or only made a member slow, has no part in it.
+    for third in [(5, Kind::LinkDown, 5, Some(9)), (5, Kind::LinkDown, 20, None), (5, Kind::SlowDisk, 5, None)] {
+        assert_eq!(cause_among(&[leader, others[0], third], false), lost, "{third:?}");
+    }
+}
+
+#[test]
+fn handover_is_called_one_even_if_the_old_leader_then_stops() {
+    let stop = (3, Kind::Unreachable, 12, Some(20));
+    assert_eq!(cause_among(&[stop], true), "n3 handed its leadership over to n1");
+    assert_eq!(cause_among(&[], false), "n3 lost its leadership");
 }

@@ -3,7 +3,7 @@
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, TIME_TO_SHOW};
-use crate::diagnosis::Kind;
+use crate::diagnosis::{Kind, Reason, outage_cause};
 use crate::model::Incident;
 use crate::model::kind::Role;
 use crate::support::fault_pairs::Fault;
@@ -67,6 +67,18 @@ pub(super) async fn repair_one_by_one(cluster: &mut Cluster, tally: &mut Tally) 
 
     let all = records(cluster);
     tally.check("no fault is recorded twice", have_own_faults(&all, &situation.faults), || context(&all, "in the end"));
+
+    // The console cannot name the fault of a member that it cannot see.
+    let past = &cluster.view().history;
+    for outage in past.interruptions.iter().filter(|_| !situation.faults.iter().any(|it| matches!(it, Fault::Hide(_))))
+    {
+        let cause = outage_cause(past, outage);
+        let is_named =
+            matches!(cause, Reason::Incidents { .. } | Reason::HandedOver { .. }) || !cause.problems().is_empty();
+        tally.check("the cause of an outage names a fault", is_named, || {
+            context(&all, &format!("the outage from {:?} to {:?}: {cause}", outage.began, outage.ended))
+        });
+    }
 
     // A figure must stay below its limit for a minute.
     let is_over = |it: &Incident| {

@@ -1,0 +1,145 @@
+//! Decides what caused a write outage.
+//!
+//! One view from early in an outage often shows only its first symptom. The incidents are confirmed
+//! later, and dated back, so they are the better witness. An election is the remedy for a lost leader,
+//! and never the cause.
+
+use std::collections::BTreeSet;
+
+use super::evidence::{Evidence, unreachable_problem};
+use super::paper_rules;
+use super::reasons::reason::{NodeProblem, Reason};
+use super::verdict::is_electing;
+use crate::model::kind::{Course, Kind, Role};
+use crate::model::{ClusterHistory, ClusterView, FaultKind, Hosting, Incident, InjectedKind, Interruption, PastLeader};
+use crate::raft::NodeId;
+use crate::util::time::{ClusterDuration, ClusterTime};
+
+/// By how much the beginning of an incident can be dated too late. Probes are sent once in this time.
+const DATING_ERROR: ClusterDuration = ClusterDuration::from_secs(1);
+
+/// The incidents that an outage is due to.
+pub(crate) struct Culprits<'a> {
+    /// In the order of their beginnings.
+    pub incidents: Vec<&'a Incident>,
+    /// Whether they left no majority. Otherwise they concern only the leader.
+    pub cost_majority: bool,
+}
+
+/// Whether an incident can keep a member from leading.
+fn impairs(incident: &Incident) -> bool {
+    match incident.kind {
+        // The node's own state is another incident.
+        FaultKind::Injected(kind) => kind != InjectedKind::TimedCrash,
+        FaultKind::Found(Kind::Restarts | Kind::RouteDown) => false,
+        FaultKind::Found(Kind::Silent) => true,
+        FaultKind::Found(kind) => kind.row().role == Role::Fault && !kind.is_about_writes(),
+    }
+}
+
+/// Whether it takes a member out of the majority. One that is merely slow still counts.
+fn disables(incident: &Incident) -> bool {
+    incident.finding().is_none_or(|kind| kind.row().course == Course::Clear || kind == Kind::DiskStuck)
+}
+
+fn leader_before<'a>(past: &'a ClusterHistory, outage: &Interruption) -> Option<&'a PastLeader> {
+    past.leaders.iter().rfind(|led| led.since <= outage.began)
+}
+
+/// Returns the leader with whose election an outage ended, if there was one.
+pub(crate) fn leader_after<'a>(past: &'a ClusterHistory, outage: &Interruption) -> Option<&'a PastLeader> {
+    // A polled leader is seen a little late, unless its election belongs to the next outage.
+    let ended = outage.ended?;
+    let next = past.interruptions.iter().map(|other| other.began).find(|began| *began >= ended);
+    let until = (ended + DATING_ERROR).min(next.unwrap_or(ClusterTime::MAX));
+    past.leaders.iter().rfind(|led| led.since > outage.began && led.since <= until)
+}
+
+pub(crate) fn culprits<'a>(past: &'a ClusterHistory, outage: &Interruption) -> Culprits<'a> {
+    let end = outage.ended.unwrap_or(ClusterTime::MAX);
+    let mut incidents: Vec<_> = past.incidents.iter().filter(|it| impairs(it)).collect();
+    incidents.retain(|it| it.ended.is_none_or(|ended| ended >= outage.began));
+    incidents.sort_by_key(|it| it.began);
+
+    // A link is filed under one of its ends, and so counts as one member.
+    let mut disabling = incidents.clone();
+    disabling.retain(|it| disables(it) && it.began <= end);
+    let disabled: BTreeSet<NodeId> = disabling.iter().flat_map(|it| it.members.iter().copied()).collect();
+    if outage.view.knows_voters() && !outage.view.members.is_majority(|voter| !disabled.contains(&voter)) {
+        return Culprits { incidents: disabling, cost_majority: true };
+    }
+
+    // The other members' faults had no part in a failover.
+    let leader = leader_before(past, outage).map(|led| led.leader);
+    incidents.retain(|it| leader.is_some_and(|leader| it.members.contains(&leader)));
+    incidents.retain(|it| it.began.saturating_sub(DATING_ERROR) <= end);
+    Culprits { incidents, cost_majority: false }
+}
+
+/// Returns what caused an outage.
+pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reason {
+    let Culprits { incidents, cost_majority } = culprits(past, outage);
+    if !cost_majority && let Some(handover) = handover(past, outage) {
+        return handover;
+    }
+
+    // A console that runs the cluster has made each fault, and its views show them at once.
+    let seen = cause_in_view(past, outage);
+    if incidents.is_empty() || outage.view.session.hosting != Hosting::Attached {
+        return seen;
+    }
+
+    // The view also has the error with which the leader was lost.
+    if !cost_majority && matches!(&seen, Reason::LeaderLost { problems, .. } if !problems.is_empty()) {
+        return seen;
+    }
+    Reason::Incidents { cost_majority, texts: incidents.into_iter().map(Incident::describe).collect() }
+}
+
+fn handover(past: &ClusterHistory, outage: &Interruption) -> Option<Reason> {
+    let (old, new) = leader_before(past, outage).zip(leader_after(past, outage))?;
+    let is_handover = new.term == old.term.next() && past.transfers.contains(&new.term);
+    is_handover.then_some(Reason::HandedOver { from: old.leader, to: new.leader })
+}
+
+fn cause_in_view(past: &ClusterHistory, outage: &Interruption) -> Reason {
+    let view = &*outage.view;
+    lasting_cause(view)
+        .or_else(|| lost_leader(past, outage))
+        .or_else(|| Evidence::of(view).obstacle().cloned())
+        .unwrap_or(Reason::NoLeader { not_reporting: Vec::new() })
+}
+
+fn lost_leader(past: &ClusterHistory, outage: &Interruption) -> Option<Reason> {
+    let view = &*outage.view;
+    let led = leader_before(past, outage)?;
+    let evidence = Evidence::of(view);
+    if evidence.leader().is_some_and(|current| current.term == Some(led.term) && current.failure().is_none()) {
+        return None;
+    }
+    if let Some(reason) = paper_rules::disruption(past, led.term) {
+        return Some(reason);
+    }
+
+    // A new leader counts every node as up for its first election timeout.
+    let leader = led.leader;
+    let problem =
+        view.node(leader).and_then(|node| evidence.presence_problem(node).or_else(|| unreachable_problem(node, None)));
+    Some(Reason::LeaderLost { leader, problems: problem.map(|problem| (leader, problem)).into_iter().collect() })
+}
+
+/// Returns why writes are blocked, unless the view only shows a stage of an ordinary election.
+pub(super) fn lasting_cause(view: &ClusterView) -> Option<Reason> {
+    // As the last report of a dead leader ages, its followers appear to be the silent ones.
+    let evidence = Evidence::of(view);
+    if evidence.leader().is_some_and(|leader| leader.failure().is_some()) {
+        return None;
+    }
+    let reason = evidence.obstacle()?.clone();
+    let is_slow =
+        |(_, problem): &(NodeId, NodeProblem)| matches!(problem, NodeProblem::Disk { .. } | NodeProblem::Link { .. });
+    let awaits_first_commit = matches!(reason, Reason::NotReplicated { .. } | Reason::EarlierTerm { .. })
+        && is_electing(view)
+        && !reason.problems().iter().any(is_slow);
+    (!reason.is_transient() && !awaits_first_commit).then_some(reason)
+}
