@@ -8,6 +8,7 @@ use std::fmt::Display;
 use super::verdict::DrillVerdict;
 use crate::drill::verify::watch::ConditionStatus;
 use crate::util::text::{escape_markup, safe};
+use crate::util::time::ClusterTime;
 
 /// A piece of inline content.
 #[derive(Clone)]
@@ -22,6 +23,11 @@ pub(crate) enum Span {
     Strong(Vec<Self>),
     Muted(Vec<Self>),
     Verdict(DrillVerdict),
+    /// A time in our own words. In HTML it leads to that moment of the replay.
+    Moment {
+        text: String,
+        at: ClusterTime,
+    },
 }
 
 /// Builds a `Vec<Span>` from spans and string literals.
@@ -55,7 +61,11 @@ pub(super) fn code(text: &str) -> Span {
 impl Span {
     fn to_text(&self) -> String {
         match self {
-            Self::Literal(text) | Self::Plain(text) | Self::Prose(text) | Self::Code(text) => text.clone(),
+            Self::Literal(text)
+            | Self::Plain(text)
+            | Self::Prose(text)
+            | Self::Code(text)
+            | Self::Moment { text, .. } => text.clone(),
             Self::Strong(spans) | Self::Muted(spans) => inline_text(spans),
             Self::Verdict(verdict) => verdict.to_string(),
         }
@@ -63,7 +73,7 @@ impl Span {
 
     fn to_markdown(&self) -> String {
         match self {
-            Self::Literal(text) => text.clone(),
+            Self::Literal(text) | Self::Moment { text, .. } => text.clone(),
             Self::Plain(text) | Self::Prose(text) => escape_markdown(text),
             Self::Code(text) => markdown_code(&safe(text)),
             Self::Strong(spans) => format!("**{}**", inline_markdown(spans)),
@@ -85,6 +95,7 @@ impl Span {
     pub(super) fn to_html(&self) -> String {
         match self {
             Self::Literal(text) => text.clone(),
+            Self::Moment { text, at } => format!("<a href=\"#us={}\">{text}</a>", at.as_micros()),
             Self::Plain(text) => escape_html(text),
             Self::Prose(text) => prose_to_html(text),
             Self::Code(text) => format!("<code>{}</code>", escape_html(text)),
@@ -148,6 +159,8 @@ enum Block {
     List(Vec<ListItem>),
     Table {
         header: Vec<&'static str>,
+        /// Whether HTML shows the header too.
+        is_titled: bool,
         rows: Vec<Vec<Span>>,
     },
     Section {
@@ -179,7 +192,7 @@ impl Block {
             Self::Heading { level, title } => format!("{} {}\n", "#".repeat(*level), inline_markdown(title)),
             Self::Paragraph { content, .. } => inline_markdown(content) + "\n",
             Self::List(items) => items.iter().map(ListItem::to_markdown).collect(),
-            Self::Table { header, rows } => {
+            Self::Table { header, rows, .. } => {
                 let titles =
                     join(header, "|", |title| if title.is_empty() { " ".into() } else { format!(" {title} ") });
                 let rows = join(rows, "", |row| format!("| {} |\n", join(row, " | ", Span::to_markdown_cell)));
@@ -199,10 +212,12 @@ impl Block {
                 format!("<p{class}>{}</p>\n", inline_html(content))
             }
             Self::List(items) => format!("<ul class=\"facts\">\n{}</ul>\n", join(items, "", ListItem::to_html)),
-            Self::Table { rows, .. } => {
+            Self::Table { header, rows, is_titled } => {
                 let rows =
                     join(rows, "", |row| format!("<tr><td>{}</td></tr>\n", join(row, "</td><td>", Span::to_html)));
-                format!("<table>\n{rows}</table>\n")
+                let titles = join(header, "", |title| format!("<th scope=\"col\">{title}</th>"));
+                let head = if *is_titled { format!("<thead><tr>{titles}</tr></thead>\n") } else { String::new() };
+                format!("<table>\n{head}{rows}</table>\n")
             }
             Self::Section { title, body } => {
                 format!("<section class=\"step\">\n<h3>{}</h3>\n{}</section>\n", inline_html(title), body.to_html())
@@ -243,7 +258,12 @@ impl Document {
 
     /// Adds a table with one span per cell. Only Markdown shows the header.
     pub(crate) fn table(&mut self, header: &[&'static str], rows: impl Iterator<Item = Vec<Span>>) {
-        self.blocks.push(Block::Table { header: header.to_vec(), rows: rows.collect() });
+        self.blocks.push(Block::Table { header: header.to_vec(), is_titled: false, rows: rows.collect() });
+    }
+
+    /// Like [`Self::table`], but HTML shows the header too.
+    pub(crate) fn titled_table(&mut self, header: &[&'static str], rows: impl Iterator<Item = Vec<Span>>) {
+        self.blocks.push(Block::Table { header: header.to_vec(), is_titled: true, rows: rows.collect() });
     }
 
     /// Adds a titled section, whose body is indented in plain text.
@@ -269,7 +289,7 @@ impl Document {
         join(&self.blocks, "\n", Block::to_markdown)
     }
 
-    pub(super) fn to_html(&self) -> String {
+    pub(crate) fn to_html(&self) -> String {
         self.blocks.iter().map(Block::to_html).collect()
     }
 }

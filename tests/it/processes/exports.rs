@@ -8,7 +8,7 @@ use std::process::Stdio;
 
 use raft_tui::model::grammar::Grammar;
 use raft_tui::raft::rng::Rng;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::support::command::{ChildGuard, clean_command};
 use crate::support::nodes::PROGRAM;
@@ -128,6 +128,101 @@ fn html_export_matches_replay_in_a_browser() {
         for node in status["nodes"].as_array().expect("the field should be an array") {
             assert!(dom.contains(&row(node)), "at {at_ms} ms there is no {}", row(node));
         }
+    }
+}
+
+/// Runs in the page, and returns the labels that are partly hidden or cover each other.
+const FIND_BAD_LABELS: &str = r##"
+const bad = [], shown = [];
+for (const label of document.querySelectorAll(".box span")) {
+  const [own, box] = [label, label.parentNode].map(it => it.getBoundingClientRect());
+  if (own.top >= box.bottom - 0.5) continue;
+  if (own.right > box.right + 0.5) bad.push("clipped: " + label.textContent);
+  shown.push(label);
+}
+shown.push(...document.querySelectorAll(".lane > .quiet, #picture .name"));
+const places = shown.map(it => it.getBoundingClientRect());
+places.forEach((one, at) => places.slice(0, at).forEach(other => {
+  const across = Math.min(one.right, other.right) - Math.max(one.left, other.left);
+  const down = Math.min(one.bottom, other.bottom) - Math.max(one.top, other.top);
+  if (across > 1 && down > 1) bad.push("overlaps: " + shown[at].textContent);
+}));
+const page = document.documentElement;
+if (page.scrollWidth > page.clientWidth) bad.push("the page scrolls sideways");
+
+// A row of the post-mortem leads to its moment.
+const link = document.querySelector("#postmortem a[href]");
+const before = document.getElementById("moment").value;
+location.hash = "us=0";
+dispatchEvent(new HashChangeEvent("hashchange"));
+if (!link || document.getElementById("moment").value === before) bad.push("no way to a moment");
+parent.document.title = `${document.querySelectorAll(".lane").length} lanes, ${document.querySelectorAll(".incident").length} incidents, bad: [${bad}]`;
+"##;
+
+/// Gives a page this many members with long names, and this many incidents of all lengths.
+fn crowded(page: &str, members: usize, incidents: usize) -> String {
+    let (head, rest) = page.split_once("id=\"story\">").expect("the page should have its data");
+    let (story, tail) = rest.split_once("</script>").expect("the data should end");
+    let mut story: Value = serde_json::from_str(story).expect("the JSON should parse");
+
+    let nodes = story["nodes"].as_array_mut().expect("the field should be an array");
+    let first = nodes[0].clone();
+    for number in nodes.len()..members {
+        nodes.push(json!({"id": format!("control-plane-{number}.eu-west.example"), "changes": first["changes"]}));
+    }
+    let ids: Vec<_> = nodes.iter().map(|node| node["id"].clone()).collect();
+
+    let end = story["clock"].as_array().and_then(|clock| clock.last()?[1].as_u64()).expect("there should be a clock");
+    let mut rng = Rng::new(1);
+    let incident = |_| {
+        let from = rng.below(end);
+        let to = from + (rng.below(end - from) >> rng.below(8));
+        let text = "is cut off ".repeat(1 + rng.below(12) as usize);
+        json!({"from": from, "to": to, "text": text, "label": text, "members": [ids[rng.below(ids.len() as u64) as usize]]})
+    };
+    story["faults"] = (0..incidents).map(incident).collect();
+    format!("{head}id=\"story\">{story}</script>{tail}")
+}
+
+#[test]
+#[ignore = "needs chromium"]
+fn no_label_of_the_page_is_clipped_or_covered() {
+    if !require(&[Need::Program("chromium")]) {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let (_, page) = export(dir.path(), "html", &[]);
+    for (members, incidents, width) in [(3, 2, 1280), (3, 2, 390), (25, 500, 1280), (25, 500, 390)] {
+        let page = crowded(&page, members, incidents) + &format!("<script>{FIND_BAD_LABELS}</script>");
+
+        // A frame can be narrower than the browser's narrowest window.
+        let escaped = page.replace('&', "&amp;").replace('"', "&quot;");
+        let framed = dir.path().join("framed.html");
+        std::fs::write(&framed, format!("<iframe width={width} height=900 srcdoc=\"{escaped}\"></iframe>")).unwrap();
+
+        let dom = in_browser(&framed, dir.path(), 0);
+        let title = dom.split_once("</title>").map_or_default(|(before, _)| before);
+        let (lanes, rest) = title.rsplit('>').next().unwrap().split_once(" lanes, ").expect("the script should end");
+        assert!(lanes.parse::<usize>().unwrap() >= members + 2, "{title}");
+        assert_eq!(rest, format!("{incidents} incidents, bad: []"), "{members} members at {width} pixels");
+    }
+}
+
+#[test]
+fn page_and_markdown_begin_with_the_same_post_mortem() {
+    let dir = tempfile::tempdir().unwrap();
+    let [(_, page), (_, report)] = ["html", "md"].map(|format| export(dir.path(), format, &[]));
+    let (post_mortem, _) = report.split_once("## Leaders").unwrap();
+    assert!(
+        post_mortem.contains(" in total**") && post_mortem.contains("| start | length | cause | end |"),
+        "{report}"
+    );
+
+    let rows = post_mortem.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| start"));
+    let mut rest = page.as_str();
+    for cell in rows.flat_map(|row| row.trim_matches(['|', ' ']).split(" | ")).filter(|cell| *cell != "---") {
+        let cell = cell.replace('\\', "").replace('>', "&gt;").replace('<', "&lt;");
+        rest = rest.split_once(&format!(">{cell}<")).unwrap_or_else(|| panic!("the page lacks {cell}")).1;
     }
 }
 

@@ -13,8 +13,14 @@ pub(crate) fn page(story: &ReplayData) -> Result<String, serde_json::Error> {
     // Escape `<` so that the data cannot close its script element.
     let data = serde_json::to_string(story)?.replace('<', "\\u003c");
     let name = escape_markup(&safe(&story.name));
-    let parts =
-        [("NAME", name.as_str()), ("STYLE", STYLE), ("OWN_STYLE", REPLAY_STYLE), ("STORY", &data), ("SCRIPT", SCRIPT)];
+    let parts = [
+        ("NAME", name.as_str()),
+        ("POSTMORTEM", &story.postmortem),
+        ("STYLE", STYLE),
+        ("OWN_STYLE", REPLAY_STYLE),
+        ("STORY", &data),
+        ("SCRIPT", SCRIPT),
+    ];
     // Substitute in a single pass, so that placeholders in the inserted text are not expanded.
     let mut page = String::new();
     let mut rest = PAGE;

@@ -4,7 +4,7 @@
 use serde::Serialize;
 
 use crate::model::narrate::describe_leaderless;
-use crate::model::{ClusterView, EngineInfo, Hosting, Interruption, Pace};
+use crate::model::{ClusterView, EngineInfo, Hosting, Incident, Interruption, Pace};
 use crate::util::time::{ClusterTime, UnixTime};
 
 /// Whether times are shown as times of day. A demo's are those of its own clock, as on the dashboard.
@@ -18,6 +18,25 @@ pub(super) struct WriteSpan {
     from: ClusterTime,
     to: ClusterTime,
     per_second: f32,
+}
+
+/// An incident, which is drawn in the lane of each of its members.
+#[derive(Clone, Debug, Serialize)]
+pub(super) struct IncidentSpan {
+    from: ClusterTime,
+    to: Option<ClusterTime>,
+    text: String,
+    /// A word or two for a short bar.
+    label: String,
+    members: Vec<String>,
+}
+
+impl IncidentSpan {
+    pub(super) fn of(incident: &Incident) -> Self {
+        let members = incident.members.iter().map(ToString::to_string).collect();
+        let label = incident.finding().map_or_else(|| incident.text.clone(), |kind| kind.name().replace('-', " "));
+        Self { from: incident.began, to: incident.ended, text: incident.describe(), label, members }
+    }
 }
 
 /// Returns when each leadership in the history ended, or `None` if it lasts.

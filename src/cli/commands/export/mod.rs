@@ -6,5 +6,6 @@ pub mod command;
 pub mod html;
 mod lanes;
 pub mod markdown;
+mod postmortem;
 pub mod script;
 pub mod story;

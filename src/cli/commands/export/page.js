@@ -48,7 +48,7 @@
     const angle = -Math.PI / 2 + 2 * Math.PI * place / story.nodes.length;
     return [node.id, [320 + 235 * Math.cos(angle), 220 + 155 * Math.sin(angle)]];
   }));
-  const size = story.nodes.length > 9 ? 26 : 42;
+  const size = Math.min(42, 155 * Math.sin(Math.PI / Math.max(story.nodes.length, 2)) - 2);
 
   const drawLinks = (all, cluster) => {
     const cut = new Set(cluster.cut.map(([from, to]) => `${from}>${to}`));
@@ -70,7 +70,7 @@
     const group = svg("g", { class: `node ${isGone ? "gone" : role || ""}` });
     group.append(svg("title", {}, `${id}: ${presence}, ${role || "role unknown"}, term ${term ?? "?"}, log up to ${last ?? "?"}, committed up to ${commit ?? "?"}`));
     group.append(svg("circle", { cx: x, cy: y, r: size }));
-    group.append(svg("text", { x, y: size > 30 ? y - 10 : y + 5, class: "name" }, id));
+    group.append(svg("text", { x, y: size > 30 ? y - 10 : y + 4, class: "name", style: `font-size: ${Math.min(17, 2.3 * size / id.length)}px` }, id));
     if (size > 30) {
       group.append(svg("text", { x, y: y + 8 }, isGone ? presence : role || "?"));
       group.append(svg("text", { x, y: y + 25 }, `term ${term ?? "?"}`));
@@ -165,39 +165,76 @@
     moment.setAttribute("aria-valuetext", `${clock(now)}: ${element("headline").textContent}`);
     const timeOfDay = story.origin_unix_us === null ? "" : `${new Date(story.unix_ms + now).toISOString().slice(11, 21)} UTC, `;
     element("clock").textContent = `${timeOfDay}${clock(now)} of ${clock(story.lasts_ms)}`;
-    const cursor = lanes.querySelector(".cursor");
-    for (const end of ["x1", "x2"]) cursor.setAttribute(end, share(now));
+    element("cursor").style.left = share(now);
   };
 
-  const share = ms => `${(100 * ms / Math.max(story.lasts_ms, 1)).toFixed(2)}%`;
-  const width = (from, to) => `${Math.max(100 * (to - from) / Math.max(story.lasts_ms, 1), 0.2).toFixed(2)}%`;
+  const share = ms => `${(100 * ms / Math.max(story.lasts_ms, 1)).toFixed(3)}%`;
+  const make = (name, className, ...children) => {
+    const made = Object.assign(document.createElement(name), { className });
+    made.append(...children);
+    return made;
+  };
+  // The style sheet hides a label that does not fit its box, whatever the width of the page.
+  const box = (name, look, from, to, label) => {
+    const made = make(name, `box ${look}`, make("span", "", label));
+    Object.assign(made.style, { left: share(from), width: share(to - from) });
+    return made;
+  };
+  const bar = ({ from, to, look, label, title = label }) => {
+    const made = box("a", `bar ${look}`, seenAt(from), to === null ? story.lasts_ms : seenAt(to), label);
+    // The tables lead to the same moments, with fewer stops for the keyboard.
+    return Object.assign(made, { href: `#us=${from}`, title: `${timeOf(from)} ${title}`, tabIndex: -1 });
+  };
+  // Bars that overlap get rows of their own.
+  const stacked = bars => {
+    const rows = [];
+    for (const next of bars.toSorted((one, other) => one.from - other.from)) {
+      const row = rows.find(row => (row.at(-1).to ?? Infinity) <= next.from);
+      if (row) row.push(next); else rows.push([next]);
+    }
+    return (rows.length ? rows : [[]]).map(row => make("div", "row", ...row.map(bar)));
+  };
+  // Marks round times, at most `most` of them.
+  const axis = (look, most) => {
+    const origin = story.origin_unix_us === null ? 0 : story.unix_ms;
+    const seconds = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21600, 43200];
+    const days = Math.ceil(story.lasts_ms / most / 86_400_000);
+    const step = 1000 * (seconds.find(step => step * 1000 * most >= story.lasts_ms) ?? days * 86_400);
+    const label = at => story.origin_unix_us === null
+      ? clock(at).slice(0, -2)
+      : new Date(origin + at).toISOString().slice(...(step >= 21_600_000 ? [5, 16] : [11, 19])).replace("T", " ");
+    const row = make("div", `row axis ${look}`);
+    for (let at = (step - origin % step) % step; at < story.lasts_ms; at += step) {
+      row.append(box("div", "tick", at, Math.min(at + step, story.lasts_ms), label(at)));
+    }
+    return row;
+  };
   const drawLanes = () => {
-    const span = (y, from, to, look, text) => {
-      const box = svg("svg", { x: share(from), y, width: width(from, to), height: 20 });
-      box.append(svg("rect", { width: "100%", height: 20, class: look }), svg("text", { x: 4, y: 14 }, text));
-      box.append(svg("title", {}, text));
-      lanes.append(box);
-    };
+    const lane = (name, ...rows) => lanes.append(make("div", "lane", make("div", "quiet", name), make("div", "", ...rows)));
+    lane(story.origin_unix_us === null ? "time" : "UTC", axis("wide", 8), axis("narrow", 3));
+    const outages = story.outages.map(([from, to], place) => ({ from, to, look: "outage", label: story.outage_labels[place] }));
+    lane("outages", ...stacked(outages));
+
+    const incident = ({ from, to, text, label }) => ({ from, to, look: "incident", label, title: text });
     const ids = story.nodes.map(node => node.id);
-    const end = us => us === null ? story.lasts_ms : seenAt(us);
-    story.leaders.forEach(([us, leader, term], place) =>
-      span(0, seenAt(us), end(story.leader_ends[place]), `span c${ids.indexOf(leader) % 6}`, `${leader}, term ${term}`));
-    // Faults that overlap share a band, which names all of them.
-    const faults = story.faults.map(([from, to, text]) => ({ from: seenAt(from), to: end(to), text }));
-    const edges = [...new Set(faults.flatMap(fault => [fault.from, fault.to]))].sort((one, other) => one - other);
-    edges.slice(1).forEach((to, place) => {
-      const active = faults.filter(fault => fault.from < to && fault.to >= to);
-      if (active.length) span(24, edges[place], to, "band", active.map(fault => fault.text).join(", "));
-    });
-    story.outages.forEach(([from, to], place) => span(48, seenAt(from), end(to), "outage", story.outage_labels[place]));
-    const most = Math.max(...story.writes.map(writes => writes.per_second), 1);
-    story.writes.forEach(writes => {
-      const [from, to, rate] = [seenAt(writes.from), seenAt(writes.to), writes.per_second];
-      const bar = svg("rect", { x: share(from), width: width(from, to), y: 114 - 40 * rate / most, height: 40 * rate / most, class: "writes" });
-      bar.append(svg("title", {}, `${rate.toFixed(0)} writes per second`));
-      lanes.append(bar);
-    });
-    lanes.append(svg("line", { y1: 0, y2: 116, x1: 0, x2: 0, class: "cursor" }));
+    for (const id of ids) {
+      const terms = story.leaders.flatMap(([from, leader, term], place) => leader !== id ? []
+        : [{ from, to: story.leader_ends[place], look: "leads", label: "leads", title: `${id} leads term ${term}` }]);
+      lane(id, ...stacked([...terms, ...story.faults.filter(fault => fault.members.includes(id)).map(incident)]));
+    }
+    const general = story.faults.filter(fault => !fault.members.some(id => ids.includes(id)));
+    if (general.length) lane("cluster", ...stacked(general.map(incident)));
+
+    if (!story.writes.some(writes => writes.per_second > 0)) return;
+    const most = story.writes.reduce((most, writes) => Math.max(most, writes.per_second), 1);
+    const chart = svg("svg", { class: "chart", height: 40, "aria-hidden": true });
+    for (const writes of story.writes) {
+      const [from, to, height] = [seenAt(writes.from), seenAt(writes.to), 40 * writes.per_second / most];
+      const column = svg("rect", { x: share(from), width: share(to - from), y: 40 - height, height, class: "writes" });
+      column.append(svg("title", {}, `${writes.per_second.toFixed(0)} writes per second`));
+      chart.append(column);
+    }
+    lane(`writes, up to ${most.toFixed(0)}/s`, chart);
   };
 
   const pause = () => {
@@ -237,24 +274,31 @@
   };
 
   const asked = () => {
+    const cluster = /us=([0-9]+)/.exec(location.hash);
+    if (cluster) return seenAt(Number(cluster[1]));
     const found = /at=([0-9.]+)(ms|s)?/.exec(location.hash);
     return found ? Number(found[1]) * (found[2] === "ms" ? 1 : 1000) : null;
   };
   moment.max = story.lasts_ms;
-  element("about").textContent = [
-    `${story.nodes.length} nodes`,
-    `${clock(story.lasts_ms)} long`,
-    story.unix_ms ? new Date(story.unix_ms).toISOString().replace("T", " ").slice(0, 19) + " UTC" : "",
-  ].filter(Boolean).join(", ");
   moment.addEventListener("input", () => { pause(); show(Number(moment.value)); });
   element("play").addEventListener("click", play);
   element("back").addEventListener("click", () => step(false));
   element("forward").addEventListener("click", () => step(true));
   element("save").addEventListener("click", save);
   element("routine").addEventListener("change", () => show(now));
-  addEventListener("hashchange", () => { pause(); show(asked() ?? now); });
+  const follow = () => {
+    pause();
+    show(asked() ?? now);
+    element("replay").scrollIntoView();
+    element("play").focus({ preventScroll: true });
+  };
+  addEventListener("hashchange", follow);
+  // A link to the moment that the address has already changes nothing by itself.
+  addEventListener("click", event => {
+    if (event.target.closest("a")?.hash === location.hash) follow();
+  });
   addEventListener("keydown", event => {
-    const isElsewhere = event.target.closest("input, select, button") || event.ctrlKey || event.altKey || event.metaKey;
+    const isElsewhere = event.target.closest(event.key === " " ? "input, select, button" : "input, select") || event.ctrlKey || event.altKey || event.metaKey;
     const act = { ArrowLeft: () => step(false), ArrowRight: () => step(true), " ": play, Home: () => show(0), End: () => show(story.lasts_ms) }[event.key];
     if (isElsewhere || !act) return;
     event.preventDefault();

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::lanes::{self, WriteSpan};
+use super::lanes::{self, IncidentSpan, WriteSpan};
+use super::postmortem;
 use crate::diagnosis::{self, entries};
 use crate::model::grammar::Grammar;
 use crate::model::topology::Topology;
@@ -87,6 +88,9 @@ pub(crate) struct ReplayData {
     /// Descriptions of the data that was truncated, such as "10000 of 12000 messages".
     #[serde(skip)]
     pub omissions: Vec<String>,
+    /// The markup with which the page begins.
+    #[serde(skip)]
+    pub postmortem: String,
     #[serde(rename = "lasts_ms")]
     duration_ms: u64,
     /// The initial playback position.
@@ -106,8 +110,7 @@ pub(crate) struct ReplayData {
     messages: Vec<MessageRow>,
     /// The cluster time, node and term of each change of leader.
     leaders: Vec<(ClusterTime, String, u64)>,
-    /// The start, end and description of each fault, in cluster time.
-    faults: Vec<(ClusterTime, Option<ClusterTime>, String)>,
+    faults: Vec<IncidentSpan>,
     /// The end of each leadership in `leaders`.
     leader_ends: Vec<Option<ClusterTime>>,
     outage_labels: Vec<String>,
@@ -227,6 +230,7 @@ impl ReplayData {
         let mut times: Vec<_> = replay.view_times().iter().map(|(at_ms, _)| *at_ms).collect();
         times.dedup();
         let first_ms = replay.position().first_ms;
+        let first = replay.view();
         match at {
             Some(at) => _ = replay.seek(at),
             None => replay.skip_startup(),
@@ -272,7 +276,6 @@ impl ReplayData {
         events.sort_by_key(|event| event.at);
         let past = &last.history;
         let leaders = past.leaders.iter();
-        let faults = past.incidents.iter();
         if at.is_none()
             && let Some(worst) = lanes::worst_moment(&last)
             && let Some((ms, _)) = clock.iter().rfind(|(_, seen)| *seen <= worst)
@@ -295,7 +298,8 @@ impl ReplayData {
             events,
             messages,
             leaders: leaders.map(|item| (item.since, item.leader.to_string(), item.term.0)).collect(),
-            faults: faults.map(|item| (item.began, item.ended, item.describe())).collect(),
+            faults: past.incidents.iter().map(IncidentSpan::of).collect(),
+            postmortem: postmortem::document(&first, &last).to_html(),
             writes: lanes::writes(&last),
             leader_ends: lanes::leader_ends(&last),
             outage_labels: past.interruptions.iter().map(|outage| lanes::outage_label(outage, last.now)).collect(),

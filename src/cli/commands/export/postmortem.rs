@@ -1,0 +1,150 @@
+//! The beginning of the web page and of the Markdown: the period, its outages and its incidents.
+
+use super::lanes::has_wall_clock;
+use crate::diagnosis;
+use crate::diagnosis::outage_causes::{culprits, leader_after};
+use crate::drill::report::document::{Document, ListItem, Span, literal, plain, spans};
+use crate::model::narrate::describe_leaderless;
+use crate::model::{Bound, ClusterView, Incident, Interruption, Pace, VerdictKind};
+use crate::util::text::utc;
+use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
+use crate::util::units::{clock, counted, duration};
+
+/// Formats a time by the wall clock if there is one, and otherwise by the cluster's.
+pub(super) fn time_text(view: &ClusterView, at: ClusterTime) -> String {
+    match view.unix_time_at(at).filter(|_| has_wall_clock(view)) {
+        Some(unix_time) => utc(unix_time.since_start()).trim_end_matches('Z').replace('T', " "),
+        None => clock(at),
+    }
+}
+
+fn moment(view: &ClusterView, at: ClusterTime) -> Span {
+    Span::Moment { text: time_text(view, at), at }
+}
+
+/// Builds the document from the first and the last view of a recording.
+pub(super) fn document(first: &ClusterView, last: &ClusterView) -> Document {
+    let mut page = Document::default();
+    page.heading(1, spans![plain(&last.name)]);
+    page.list(overview(first, last).into_iter().map(ListItem::new));
+    add_outages(&mut page, last);
+    add_incidents(&mut page, last);
+    page
+}
+
+fn overview(first: &ClusterView, view: &ClusterView) -> Vec<Vec<Span>> {
+    let clock = if has_wall_clock(view) { "in UTC" } else { "on the cluster's clock" };
+    let [from, to] = [first.now, view.now].map(|at| time_text(view, at));
+    let mut lines = vec![
+        spans![literal(format!("Recorded from {from} to {to}; all times are {clock}"))],
+        spans![plain(&view.engine.name), ", ", literal(counted(view.nodes.len(), "node", "nodes"))],
+    ];
+    if first.unix_time > UnixTime::ZERO && !has_wall_clock(view) {
+        let began = utc(first.unix_time.since_start()).replace('T', " ");
+        lines.push(spans!["The recording began at ", literal(began)]);
+    }
+    if view.pace != Pace::REAL {
+        lines.push(spans!["The cluster's clock ran at ", literal(view.pace)]);
+    }
+    lines.push(vec![Span::Strong(spans![literal(total(view))])]);
+    lines.extend(gap(view).map(|gap| spans![gap]));
+    lines.push(spans!["At the end: ", plain(&diagnosis::summary(&diagnosis::as_running(view)))]);
+    lines
+}
+
+/// Formats the number of outages, and their total length.
+fn total(view: &ClusterView) -> String {
+    let outages = &view.history.interruptions;
+    if outages.is_empty() {
+        return "No outages were observed".to_owned();
+    }
+    let mut length = ClusterDuration::ZERO;
+    let mut bound = Bound::Exact;
+    for outage in outages {
+        length += outage.ended.unwrap_or(view.now).since(outage.began);
+        if outage.is_lower_bound || outage.logged.is_some() || outage.ended.is_none() {
+            bound = Bound::AtLeast;
+        }
+    }
+    format!(
+        "{}, {}{} in total",
+        counted(outages.len(), "write outage", "write outages"),
+        bound.words(),
+        duration(length)
+    )
+}
+
+/// Says why outages may be missing, if they may.
+fn gap(view: &ClusterView) -> Option<&'static str> {
+    let history = &view.history;
+    let samples: Vec<_> = history.samples.iter().chain(&history.current_sample).collect();
+    if view.nodes.iter().all(|node| node.commit.is_none()) && samples.iter().all(|it| it.writes > VerdictKind::Idle) {
+        return Some("Writes were not measured, so outages may be missing here, or may have been longer.");
+    }
+
+    // The first sample includes the time until the members had responded.
+    if samples.iter().skip(1).any(|sample| sample.writes == VerdictKind::Unknown) {
+        return Some("For part of the time it is unknown whether writes worked, so outages may be missing.");
+    }
+    if history.interruptions.is_empty() && samples.last().is_some_and(|it| it.writes == VerdictKind::Stalled) {
+        return Some("Writes were stalled at the end, and were never seen to work.");
+    }
+    None
+}
+
+fn add_outages(page: &mut Document, view: &ClusterView) {
+    let outages = &view.history.interruptions;
+    if !outages.is_empty() {
+        page.heading(2, spans!["Write outages"]);
+        page.titled_table(&["start", "length", "cause", "end"], outages.iter().map(|it| outage_row(view, it)));
+    }
+}
+
+fn outage_row(view: &ClusterView, outage: &Interruption) -> Vec<Span> {
+    let past = &view.history;
+    let (length, cause) = match &outage.logged {
+        Some(logged) => (describe_leaderless(logged.at_least), logged.cause.clone()),
+        None if outage.is_lower_bound => (outage.length(view.now), diagnosis::outage_cause(past, outage).to_string()),
+        None => (outage.outage(view.now).to_string(), diagnosis::outage_cause(past, outage).to_string()),
+    };
+
+    let is_end_unknown = outage.logged.as_ref().is_some_and(|logged| logged.at_least.is_none());
+    let end = match (outage.ended, leader_after(past, outage)) {
+        _ if is_end_unknown => "not in the logs".to_owned(),
+        (None, _) => "not within the recording".to_owned(),
+        (Some(ended), None) => time_text(view, ended),
+        (Some(ended), Some(led)) => format!("{}, with {} elected", time_text(view, ended), led.leader),
+    };
+    spans![moment(view, outage.began), literal(length), plain(&cause), plain(&end)]
+}
+
+fn add_incidents(page: &mut Document, view: &ClusterView) {
+    let past = &view.history;
+    let blamed: Vec<_> = past.interruptions.iter().flat_map(|outage| culprits(past, outage).incidents).collect();
+    let mut incidents: Vec<_> = past.incidents.iter().collect();
+    incidents.sort_by_key(|incident| incident.began);
+    let (behind, others): (Vec<_>, Vec<_>) =
+        incidents.into_iter().partition(|it| blamed.iter().any(|culprit| std::ptr::eq(*culprit, *it)));
+
+    // What an incident has cost is known only if all outages are, each with its cause.
+    let is_explained = |outage: &Interruption| {
+        !culprits(past, outage).incidents.is_empty()
+            || matches!(diagnosis::outage_cause(past, outage), diagnosis::Reason::HandedOver { .. })
+    };
+    let is_cost_known = gap(view).is_none() && past.interruptions.iter().all(is_explained);
+    let harmless = if is_cost_known { "Incidents that cost no writes" } else { "Other incidents" };
+    for (title, incidents) in [(harmless, others), ("Incidents behind the outages", behind)] {
+        if !incidents.is_empty() {
+            page.heading(2, spans![title]);
+            page.titled_table(&["start", "length", "what"], incidents.into_iter().map(|it| incident_row(view, it)));
+        }
+    }
+}
+
+fn incident_row(view: &ClusterView, incident: &Incident) -> Vec<Span> {
+    let lasted = match incident.ended {
+        Some(ended) => format!("{}{}", incident.bound.words(), duration(ended.since(incident.began))),
+        None => "until the end".to_owned(),
+    };
+    spans![moment(view, incident.began), literal(lasted), plain(&incident.describe())]
+}
