@@ -141,10 +141,8 @@ impl Reader {
         let mut report = Report::new(&cluster, &leaderships, &offsets, window.since, warnings);
         report.has_local_times = has_local_times;
         if is_empty {
-            report.summary = vec![
-                "No known fault: no line is marked as a warning or an error, or shows a start or an election."
-                    .to_owned(),
-            ];
+            report.summary =
+                vec!["No line is marked as a warning or an error, or shows a start or an election.".to_owned()];
         }
         // The journal says nothing about a node that cannot start.
         if has_own_lines && library.is_none() && report.findings.iter().all(|it| it.weight != Weight::Deadly) {

@@ -60,6 +60,7 @@ pub(super) fn lines(report: &Report) -> Vec<String> {
     if report.members.iter().any(|member| member.has_log) {
         screen.lines = vec![title(report, &clock), String::new()];
     }
+    screen.lines.extend(report.ending.clone());
 
     let with = |standings: &'static [Standing]| report.findings.iter().filter(|it| standings.contains(&it.standing));
     let mut seen: Vec<_> = with(&[Standing::Unknown]).collect();

@@ -55,8 +55,15 @@ pub(super) fn written_at(entry: &Entry<'_>) -> Option<Timestamp> {
 }
 
 impl Position {
-    /// Moves to a line that was `written_at` this time, and returns it on the server's clock.
-    pub(super) fn advance(&mut self, entry: &Entry<'_>, mut time: Timestamp, window: &mut Window) -> Timestamp {
+    /// Moves to a line that was `written_at` this time, and returns it on the server's clock. A program that
+    /// has no time of its own, such as systemd, is dated by `nearby`, the zone of the server's latest line.
+    pub(super) fn advance(
+        &mut self,
+        entry: &Entry<'_>,
+        mut time: Timestamp,
+        nearby: Option<Zone>,
+        window: &mut Window,
+    ) -> Timestamp {
         let collector = entry.outer_time().unwrap_or(time);
         match (self.zone, Zone::between(collector, time)) {
             (Some(known), _) if known.sample.has_zone && !time.has_zone => {
@@ -65,7 +72,7 @@ impl Position {
             }
             (_, Some(zone)) if entry.level.is_some() => self.zone = Some(zone),
             (Some(known), _) => _ = known.convert(&mut time),
-            (None, _) => {}
+            (None, _) => _ = nearby.map(|zone| zone.convert(&mut time)),
         }
         // A journal has whole seconds, which can put a banner before the shutdown that it follows.
         if let Some(last) = self.last

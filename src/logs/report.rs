@@ -36,6 +36,8 @@ impl Serialize for Time {
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
     pub(super) library: Option<&'static str>,
+    /// Who leads when the logs end, or since when nobody does.
+    pub(super) ending: Option<String>,
     pub(super) members: Vec<Member>,
     pub(super) findings: Vec<Finding>,
     /// What else the logs end with. It need not be a fault.
@@ -187,7 +189,7 @@ impl Report {
             leader_id: cluster.strings.get(old.leader).to_owned(),
             elected_at: old.is_start_known.then_some(Time(old.first.at())),
             first_seen_at: Time(old.first.at()),
-            end: Ending::find(cluster, *old, &leaderships[index + 1..], timelines.is_gone(old.leader))
+            end: Ending::find(cluster, *old, &leaderships[index + 1..], &timelines)
                 .map(|ending| End::new(cluster, &ending, &contested)),
         };
         let mut periods: Vec<Period> = leaderships.iter().enumerate().map(period).collect();
@@ -256,8 +258,13 @@ impl Report {
         let is_quiet = remarks.iter().all(|it| it.weight == Weight::Aside)
             && !complaints.iter().any(|it| it.is_suspect(timelines.end));
         let first = if has_remark_first { remarks.first() } else { findings.first() };
+
+        // Logs may end without a leader because the cluster was shut down.
+        let last_end = periods.last().and_then(|last| last.end.as_ref());
+        let ends_well = last_end.is_none_or(|end| matches!(end.cause, Cause::Shutdown | Cause::Transfer));
         let mut report = Self {
-            is_healthy: findings.is_empty() && is_quiet && names_leader && cluster.resets.is_empty(),
+            ending: summary::ending(periods.last(), names_leader),
+            is_healthy: findings.is_empty() && is_quiet && names_leader && ends_well && cluster.resets.is_empty(),
             next_step: first.filter(|it| it.weight != Weight::Aside).map(|it| overview::sentence(&it.next_step)),
             library: cluster.raft.map(Library::name),
             findings,

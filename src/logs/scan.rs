@@ -48,6 +48,8 @@ pub(super) struct Scan<'a> {
     positions: BTreeMap<Option<Id>, Position>,
     /// The position of the last line with a time, of any program.
     latest: Position,
+    /// The program that has last logged a message of Raft.
+    server: Option<Id>,
     last_term: Option<u64>,
     classifier: Classifier,
     log_lines: u64,
@@ -106,6 +108,7 @@ impl<'a> Scan<'a> {
             programs: Programs::default(),
             positions: BTreeMap::new(),
             latest: Position::default(),
+            server: None,
             last_term: None,
             classifier: Classifier::default(),
             log_lines: 0,
@@ -197,9 +200,14 @@ impl<'a> Scan<'a> {
         if etcd::is_fatal(entry) {
             event = Some((Library::Etcd, Fact::new(Kind::Fatal)));
         }
-        let program = self.programs.of(entry, event.is_some_and(|(_, fact)| fact.kind.is_of_raft()));
+        let is_of_raft = event.is_some_and(|(_, fact)| fact.kind.is_of_raft());
+        let program = self.programs.of(entry, is_of_raft);
+        if is_of_raft {
+            self.server = program;
+        }
+        let nearby = self.positions.get(&self.server).and_then(|server| server.zone);
         let position = self.positions.entry(program).or_default();
-        let time = reading.time.map(|time| position.advance(entry, time, &mut self.reader.window));
+        let time = reading.time.map(|time| position.advance(entry, time, nearby, &mut self.reader.window));
         // A line without a time is dated by the one before it. So are systemd's, if the journal's form of time is unknown.
         if position.last.is_some() {
             self.latest = *position;
@@ -273,7 +281,7 @@ impl<'a> Scan<'a> {
         self.programs.mark(&mut groups);
         groups.retain(|group| group.topic != Topic::Note || (group.other_program.is_none() && !group.is_by_supervisor));
 
-        // The lines of systemd, and those before the server's first own time, are still on the journal's clock.
+        // The lines before the server's first own time are still on the journal's clock.
         let events = &mut self.reader.store.events[first_event..];
         let mut of_server = groups.iter().filter(|group| group.other_program.is_none());
         if let Some(zone) = of_server.find_map(|group| self.positions.get(&group.place.program)?.zone) {

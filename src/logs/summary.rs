@@ -1,4 +1,4 @@
-//! Writes the summary that follows a report's findings.
+//! Writes the line that opens a report, and the summary that follows its findings.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,21 +17,27 @@ pub(super) const OWN_LOGS_STEP: &str = "raft-tui's own nodes record their electi
 
 pub(super) fn summary(report: &Report, cluster: &Cluster) -> Vec<String> {
     let mut lines = Vec::new();
-    if report.findings.is_empty() {
-        lines.push(if report.is_healthy { "No fault found." } else { "No known fault." }.to_owned());
+    if report.is_healthy {
+        lines.push("No fault found.".to_owned());
     }
     lines.extend(downtimes(report));
     lines.extend(cluster.resets.iter().map(|reset| of_reset(cluster, reset)));
     lines.extend(elections(&report.leaderships));
-    match report.leaderships.last() {
-        Some(last) if last.end.is_none() => lines.push(format!("The last leader was {}.", last.leader)),
-        // Only the winner of an election need log it.
-        Some(last) if cluster.logged.len() > 1 => {
-            lines.push(format!("These logs show no successor to {}.", last.leader));
-        }
-        _ => {}
-    }
     lines
+}
+
+/// Says who leads when the logs end, or since when nobody is seen to. Only the winner of an election
+/// need log it, so a successor may be missing.
+pub(super) fn ending(last: Option<&Period>, names_leader: bool) -> Option<String> {
+    let Some(last) = last else {
+        return if names_leader { None } else { Some("These logs name no leader.".to_owned()) };
+    };
+    let leader = &last.leader;
+    Some(match (&last.end, last.elected_at) {
+        (Some(end), _) => format!("These logs show no leader since {}, when {leader} ceased to lead.", end.at),
+        (None, Some(elected)) => format!("The last leader in these logs is {leader}, elected at {elected}."),
+        (None, None) => format!("The last leader in these logs is {leader}."),
+    })
 }
 
 /// Says what the lines show of a downtime. Those that ended badly have a finding.
@@ -48,24 +54,13 @@ fn outcome(downtime: &Absence) -> Option<&'static str> {
 }
 
 fn downtimes(report: &Report) -> Vec<String> {
-    let mut outcomes: BTreeMap<&str, (Time, BTreeSet<&str>)> = BTreeMap::new();
+    let mut outcomes: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for member in &report.members {
-        for downtime in &member.downtimes {
-            let Some(outcome) = outcome(downtime) else { continue };
-            // Without a logged stop, only the start has a time.
-            let start = if downtime.reason == Reason::Restart { downtime.to } else { None };
-            let at = start.unwrap_or(downtime.from);
-            let (latest, names) = outcomes.entry(outcome).or_insert((at, BTreeSet::new()));
-            *latest = at.max(*latest);
-            names.insert(&member.name);
+        for outcome in member.downtimes.iter().filter_map(outcome) {
+            outcomes.entry(outcome).or_default().insert(&member.name);
         }
     }
-    let mut outcomes = Vec::from_iter(outcomes);
-    outcomes.sort_by_key(|(_, (latest, _))| Reverse(*latest));
-    outcomes
-        .iter()
-        .map(|(outcome, (latest, names))| format!("{outcome}: {} (last at {latest}).", list(names)))
-        .collect()
+    outcomes.iter().map(|(outcome, names)| format!("{outcome}: {}.", list(names))).collect()
 }
 
 fn of_reset(cluster: &Cluster, reset: &Reset) -> String {

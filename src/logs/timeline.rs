@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use super::downtime::Timelines;
 use super::event::{Event, Id, Kind, SECOND, between};
 use super::invalid;
 use super::members::Cluster;
@@ -132,7 +133,7 @@ impl<'a> Ending<'a> {
         cluster: &'a Cluster,
         old: Leadership<'a>,
         later: &[Leadership<'a>],
-        is_leader_gone: bool,
+        timelines: &Timelines,
     ) -> Option<Self> {
         let new = later.first().copied().filter(|new| new.first.history == old.first.history);
         // A log that lacks the victory may begin much later, with the end of another leadership.
@@ -141,7 +142,7 @@ impl<'a> Ending<'a> {
             .into_iter()
             .chain(later.get(1).map(|next| next.first.at()))
             .min();
-        let own = own_end(cluster, old)
+        let own = own_end(cluster, old, timelines)
             .filter(|end| old.first.is(Kind::Leader) || limit.is_none_or(|limit| end.at() < limit));
         let mut losses: BTreeMap<Id, &Event> = BTreeMap::new();
         for event in between(&cluster.events, old.first.at(), new.map_or(i64::MAX, |new| new.first.at())) {
@@ -168,6 +169,7 @@ impl<'a> Ending<'a> {
         let mut losses: Vec<_> = losses.into_values().collect();
         losses.sort_by_key(|event| (event.at(), event.fact.member.map(|member| cluster.name(member))));
         // A minority that loses the leader may only be cut off from it.
+        let is_leader_gone = timelines.is_gone(old.leader);
         if new.is_none() && own.is_none() && !is_leader_gone && losses.len() * 2 < cluster.members().len().max(3) {
             return None;
         }
@@ -178,7 +180,7 @@ impl<'a> Ending<'a> {
     }
 }
 
-fn own_end<'a>(cluster: &'a Cluster, old: Leadership<'a>) -> Option<&'a Event> {
+fn own_end<'a>(cluster: &'a Cluster, old: Leadership<'a>, timelines: &Timelines) -> Option<&'a Event> {
     cluster.logged.get(&old.leader)?;
     // Without the victory, the leader's own last lines may precede the first sign of its leadership.
     let from = old.first.at()
@@ -191,8 +193,12 @@ fn own_end<'a>(cluster: &'a Cluster, old: Leadership<'a>) -> Option<&'a Event> {
     if old.first.is(Kind::Leader) {
         own.find(|event| event.is(Kind::Leader));
     }
+
+    // How a later process ends says nothing about the one that led.
+    let next_launch = timelines.launch_after(old.leader, old.first.latest()).unwrap_or(i64::MAX);
+    let is_stop = |event: &Event| matches!(event.fact.kind, Kind::Shutdown | Kind::Fatal) && event.at() < next_launch;
     let end = own.find(|event| {
-        event.is_role() || matches!(event.fact.kind, Kind::LostQuorum | Kind::Shutdown | Kind::Fatal | Kind::Removed)
+        event.is_role() || is_stop(event) || matches!(event.fact.kind, Kind::LostQuorum | Kind::Removed)
     })?;
     // etcd becomes a follower just before it logs that it has started.
     let next = own.take_while(|event| event.at() <= end.latest() + SECOND / 10).find(|event| event.is_role());

@@ -190,7 +190,11 @@ impl Timelines {
 
     /// Whether a line of that time belongs to an earlier process than the member's latest.
     pub(super) fn is_superseded(&self, member: Id, time: i64) -> bool {
-        self.lives.get(&member).is_some_and(|life| life.launched >= Some(time))
+        self.lives.get(&member).is_some_and(|life| life.launches.last() >= Some(&time))
+    }
+
+    pub(super) fn launch_after(&self, member: Id, time: i64) -> Option<i64> {
+        first_from(&self.lives.get(&member)?.launches, time + 1)
     }
 
     pub(super) fn start_after(&self, member: Id, time: i64) -> Option<i64> {

@@ -47,8 +47,8 @@ pub(in crate::logs) struct Life {
     pub(super) downtimes: Vec<Downtime>,
     /// When it began to take part in Raft, without the starts that failed.
     pub starts: Vec<i64>,
-    /// When its latest process was launched, whether or not that took part in Raft.
-    pub(super) launched: Option<i64>,
+    /// When each of its processes was launched, whether or not that took part in Raft.
+    pub(super) launches: Vec<i64>,
     /// When its latest run was asked to stop.
     pub(super) planned_stop: Option<i64>,
     pub last_line: Option<i64>,
@@ -229,7 +229,7 @@ impl Reader<'_> {
             downtime.is_running = true;
         }
         self.run.launched = Some(at);
-        self.life.launched = Some(at);
+        self.life.launches.push(at);
         if self.starts_at_launch {
             self.start(at);
         }

@@ -35,11 +35,19 @@ impl Sources<'_> {
         let is_starting = ending.attempts > 0 && self.timelines.starts(member).is_empty();
         let is_stuck = is_starting && (is_vault || words.iter().any(|it| it.level == Level::Error));
 
+        // Vault is unsealed only once its Raft runs, even if the lines of that are missing.
+        let is_current = |group: &Group| group.latest.at().is_some_and(|at| !self.timelines.is_superseded(member, at));
+        let mut unsealings =
+            self.groups.iter().filter(|it| it.topic == Topic::Unsealed && it.place.member == Some(member));
+        let is_unsealed = unsealings.any(|group| is_current(group));
+
         let name = self.cluster.name(member);
         let (mut text, weight, step) = if ending.error.is_some() || (is_fatal && stop.is_some()) {
             (format!("the log of {name} ends with an error"), Weight::Deadly, ERROR_STEP)
         } else if stop.is_some_and(|it| it.reason == Reason::Crash && !it.is_running) {
             (format!("the system log says that {name} died"), Weight::Deadly, DEATH_STEP)
+        } else if is_unsealed {
+            return None;
         } else if is_stuck || ending.attempts > 1 || stop.is_some_and(|it| it.was_launched) {
             let step = if is_vault { UNSEAL_STEP } else { START_STEP };
             (format!("the log of {name} shows no return after its latest start"), Weight::Starting, step)

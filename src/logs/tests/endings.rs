@@ -185,7 +185,12 @@ fn the_latest_run_of_sealed_servers_says_so() {
 #[test]
 fn logs_that_name_no_leader_get_a_verdict() {
     let report = analyze(&[line(0, "WARN", "raft: the index looks odd")]);
-    assert!(report.summary == ["No known fault."] && top(&report).contains("looks odd"), "{report}");
+    assert!(
+        report.summary.is_empty()
+            && report.ending.as_deref() == Some("These logs name no leader.")
+            && top(&report).contains("looks odd"),
+        "{report}"
+    );
 }
 
 #[test]
@@ -296,4 +301,44 @@ fn a_transfer_by_a_leader_from_before_the_logs_is_named() {
             + &json(783, &format!("{new} became leader at term 5")),
     ]);
     assert!(report.to_string().contains("1 after a transfer by"), "{report}");
+}
+
+#[test]
+fn report_opens_with_who_leads_or_since_when_nobody_does() {
+    let opening = |log: String| analyze(&[log]).to_string().lines().nth(2).unwrap_or_default().to_owned();
+    assert!(opening(leading()).starts_with("The last leader in these logs is "));
+
+    let follower = "storage.raft: entering follower state: follower=\"Node at 10.9.0.1:8201 [Follower]\" leader-id=";
+    let log = leading() + &line(9, "INFO", follower);
+    assert!(!analyze(std::slice::from_ref(&log)).to_string().contains("No fault found"));
+    assert!(opening(log).starts_with("These logs show no leader since "));
+}
+
+/// A server's line of etcd, or with `systemd` as the text a line about its death, as a journal prints them.
+fn journal_line(seconds: i64, hours_ahead: i64, text: &str) -> String {
+    let at = |offset| utc_micros(NOW + (seconds + offset) * SECOND);
+    let local = at(3_600 * hours_ahead).replace('T', " ");
+    let prefix = local.split('.').next().unwrap();
+    match text {
+        "systemd" => {
+            format!("{prefix} db1 systemd[1]: etcd.service: Main process exited, code=killed, status=9/KILL\n")
+        }
+        _ => format!("{prefix} db1 etcd[7]: {{\"level\":\"info\",\"ts\":\"{}\",\"msg\":\"{text}\"}}\n", at(0)),
+    }
+}
+
+#[test]
+fn end_of_summer_time_moves_no_line_of_systemd() {
+    let downtime = |hours_before, hours_after| {
+        let log = [
+            journal_line(0, hours_before, "1111222233334444 became leader at term 2"),
+            journal_line(3_000, hours_before, "systemd"),
+            journal_line(3_010, hours_before, "Running: "),
+            journal_line(3_011, hours_before, "1111222233334444 became leader at term 3"),
+            journal_line(20_000, hours_after, "compact tree index"),
+        ];
+        analyze(&[log.concat()]).members[0].downtimes.iter().map(|it| it.from.0).collect::<Vec<_>>()
+    };
+    assert_eq!(downtime(0, 0), [NOW + 3_000 * SECOND]);
+    assert_eq!(downtime(2, 1), downtime(0, 0));
 }

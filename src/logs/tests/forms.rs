@@ -138,7 +138,7 @@ fn unusable_input_says_what_was_expected() {
 #[test]
 fn information_alone_is_an_answer() {
     for log in ["[INF] JetStream cluster new metadata leader", "2026-01-01T10:00:00Z [INFO] agent: Synced node info"] {
-        assert!(analyze(&[log]).to_string().contains("No known fault"));
+        assert!(analyze(&[log]).to_string().contains("No line is marked as a warning"));
     }
 }
 
