@@ -11,6 +11,7 @@ use super::alarm::{Alarm, AlarmKind};
 use super::coverage::Coverage;
 use super::engine_info::EngineInfo;
 use super::forecast::ForecastLog;
+use super::grammar::is_separator;
 use super::history::ClusterHistory;
 use super::limits::Limits;
 use super::metrics::Latency;
@@ -436,7 +437,6 @@ impl ClusterView {
     /// Rewrites a command line so that the parser sees numeric node IDs. The user may identify a
     /// member by its name, or by the ID that its engine gave it.
     pub(crate) fn with_node_numbers(&self, line: &str) -> String {
-        let is_separator = |c: char| c.is_whitespace() || ",/>".contains(c);
         let mut out = String::new();
         let takes_text = line.split_whitespace().next().is_some_and(super::grammar::takes_text);
         for part in line.split_inclusive(is_separator) {

@@ -102,6 +102,8 @@ pub(crate) struct DrillReport {
     pub steady_before: Vec<ConditionResult>,
     /// The steps that ran, including a step that was aborted.
     pub steps: Vec<StepReport>,
+    /// The notes of the steps that did not run, because the drill ended before them.
+    pub steps_not_run: Vec<String>,
     /// The results of the steady-state conditions after the last step.
     pub steady_after: Vec<ConditionResult>,
     pub clients: ClientTotals,
@@ -411,6 +413,7 @@ impl DrillReport {
             baseline: None,
             steady_before: Vec::new(),
             steps: Vec::new(),
+            steps_not_run: Vec::new(),
             steady_after: Vec::new(),
             clients: ClientTotals::NONE,
             linearizable: None,

@@ -21,8 +21,7 @@ use crate::model::{
     Access, Capabilities, ClusterView, Feature, Hosting, LinkRule, MemberOperation, Operation, RunState, Supported,
     impact, policy,
 };
-use crate::raft::NodeId;
-use crate::session::NODES_MAX;
+use crate::raft::{NodeId, format_node_ids};
 use crate::session::handle::is_reached;
 
 /// How long a member may look faulty, as it does during an election, before the drill gives up.
@@ -52,6 +51,7 @@ fn check_no_faults(view: &ClusterView) -> Result<(), Finding> {
 /// Checks that faults refer only to members, or to nodes that the drill adds.
 fn check_known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
     let named = |text: &String| -> Vec<NodeId> {
+        let text = view.with_node_numbers(text);
         let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| word.starts_with('n'));
         words.filter_map(|word| word.parse().ok()).collect()
     };
@@ -68,9 +68,8 @@ fn check_known_nodes(drill: &Drill, view: &ClusterView) -> Result<(), Finding> {
 
 /// Yields, for each fault of the drill, the kind of hook that can inject it.
 pub(super) fn hook_kinds(drill: &Drill) -> impl Iterator<Item = Option<HookKind>> {
-    let nodes: Vec<_> = (1..=NODES_MAX).map(NodeId).collect();
-    drill.steps.iter().flat_map(|step| &step.faults).map(move |text| {
-        let resolved = names::resolve_roles(text, &nodes, names::new_node(&nodes)).ok()?;
+    drill.steps.iter().flat_map(|step| &step.faults).map(|text| {
+        let resolved = names::resolve_samples(text).ok()?;
         HookKind::of(&Grammar::default().parse(&resolved).ok()?)
     })
 }
@@ -326,10 +325,16 @@ impl Runner<'_> {
         Ok(commands)
     }
 
-    /// Resolves the roles in `text` and parses it as a fault.
+    /// Resolves the names and the roles in `text`, and parses it as a fault.
     pub(super) fn resolve_fault(&self, text: &str, roles: &[NodeId], new: NodeId) -> Result<StepFault, Finding> {
-        let filled = names::resolve_roles(text, roles, new).or_else(|reason| refused(reason.0))?;
-        StepFault::parse(&filled, Grammar::new(self.session.commands)).or_else(refused)
+        let view = self.session.latest();
+        let filled =
+            names::resolve_roles(&view.with_node_numbers(text), roles, new).or_else(|reason| refused(reason.0))?;
+
+        // The file was checked already, so only a name can be wrong.
+        StepFault::parse(&filled, Grammar::new(self.session.commands)).or_else(|message| {
+            refused(format!("{message}; the members are {}", format_node_ids(view.nodes.iter().map(|node| &node.id))))
+        })
     }
 
     /// Checks that `fault` can be injected and undone, and that it is not forbidden.

@@ -93,12 +93,21 @@ impl Runner<'_> {
     async fn wait_for_alert_to_clear(&mut self) -> Result<(), Finding> {
         let Some(mut alert) = self.drill.alert.clone() else { return Ok(()) };
         alert.within = alert.within.max(MIN_CLEAR_TIMEOUT);
-        let reason = format!(
+        let mut reason = format!(
             "the alert's command still reports an error {} after the faults were healed",
             duration(alert.within)
         );
-        let cleared = self.poll_during(poll_command(alert, self.settings.environment.clone(), true)).await?;
-        cleared.map(drop).ok_or_else(|| Finding::new(DrillVerdict::Inconclusive, reason))
+        let line = in_shell(&alert.run);
+        if self.poll_during(poll_command(alert, self.settings.environment.clone(), true)).await?.is_some() {
+            return Ok(());
+        }
+
+        // Its output says which error that is.
+        let run = command::run(&line, &self.settings.environment, Quoted::AnyOutput);
+        if let Ok(CommandResult::Failed(output)) = self.poll_during(timeout(INITIAL_CHECK_TIMEOUT, run)).await? {
+            reason = format!("{reason}: {output}");
+        }
+        Err(Finding::new(DrillVerdict::Inconclusive, reason))
     }
 
     /// Starts polling the alert command, unless an earlier step already did.

@@ -449,6 +449,10 @@ impl<'a> Runner<'a> {
         }
         self.setup.restore_demo(&self.session, self.settings).await;
         let mut report = DrillReport { verdict: finding.verdict, reason: finding.reason, ..self.current_report() };
+        if was_admitted {
+            report.steps_not_run =
+                self.drill.steps.iter().skip(report.steps.len()).map(|step| step.note.clone()).collect();
+        }
         report.forecasts = ForecastScore::from_steps(&report.steps);
         report.safety = was_admitted.then(|| self.safety.coverage(&self.session.latest()));
         let was_disturbed = self.failures.has_found_failure() || report.blind_spots.iter().any(BlindSpot::is_long);

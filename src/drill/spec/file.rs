@@ -321,9 +321,16 @@ fn misspelled_role(text: &str) -> Option<String> {
 /// Validates a fault, with sample nodes in place of its roles.
 fn validate_fault(text: &str, ttl: Duration) -> Result<(), String> {
     let nodes: Vec<_> = (1..=25).map(NodeId).collect();
-    let text = names::resolve_roles(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
-    let fault =
-        StepFault::parse(&text, Grammar::default()).map_err(|message| misspelled_role(&text).unwrap_or(message))?;
+    let with_roles = names::resolve_roles(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
+
+    // A word that is nearly a role is far more likely a mistake than a member's name.
+    if StepFault::parse(&with_roles, Grammar::default()).is_err()
+        && let Some(message) = misspelled_role(&with_roles)
+    {
+        return Err(message);
+    }
+    let text = names::resolve_samples(text).map_err(|error| error.0)?;
+    let fault = StepFault::parse(&text, Grammar::default())?;
     let claim =
         FaultClaim::from_fault(&fault, &nodes).map_err(|message| format!("`{}`: {message}", sanitize_str(&text)))?;
     if ttl < claim.min_duration() {
@@ -335,8 +342,7 @@ fn validate_fault(text: &str, ttl: Duration) -> Result<(), String> {
 
 /// Validates a `prepare` or `meanwhile` operation, with sample nodes in place of its roles.
 fn validate_operation(text: &str) -> Result<(), String> {
-    let nodes: Vec<_> = (1..=25).map(NodeId).collect();
-    let text = names::resolve_roles(text, &nodes, names::new_node(&nodes)).map_err(|error| error.0)?;
+    let text = names::resolve_samples(text).map_err(|error| error.0)?;
     match grammar::parse(&text).map_err(|error| error.message)? {
         Operation::Transfer(_) | Operation::Members(_) => Ok(()),
         _ => Err(format!("`{}`: only transfer, step-down and member are allowed here", sanitize_str(&text))),

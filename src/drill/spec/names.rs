@@ -2,11 +2,14 @@
 //!
 //! `leader` is the leader at the start of the step. `follower`, `follower2` and so on are the other
 //! running voters, in order of id starting after the leader. `new` is the id after the highest
-//! member id.
+//! member id. The names of members are resolved by `ClusterView::with_node_numbers`.
 
+use super::fault::StepFault;
 use crate::drill::verify::evaluate::majority_leader;
 use crate::model::ClusterView;
+use crate::model::grammar::{Grammar, is_separator};
 use crate::raft::NodeId;
+use crate::session::NODES_MAX;
 use crate::util::text::sanitize_str;
 
 /// No node has the requested role.
@@ -59,6 +62,38 @@ pub(crate) fn resolve_roles(text: &str, roles: &[NodeId], new: NodeId) -> Result
         roles.get(index).copied().map(Some).ok_or_else(missing)
     })
     .map_err(|UnresolvedRole(reason)| UnresolvedRole(format!("`{}`: {reason}", sanitize_str(text))))
+}
+
+/// The most words of an operation that may be names, because each choice among them is tried.
+const NAMES_MAX: usize = 8;
+
+/// Puts sample nodes in place of the roles and the members' names, for checks that need no cluster.
+///
+/// Only a cluster knows its names. So any words count as names whose replacement makes `text` valid. If
+/// there are none, only the roles are replaced.
+pub(crate) fn resolve_samples(text: &str) -> Result<String, UnresolvedRole> {
+    let nodes: Vec<_> = (1..=NODES_MAX).map(NodeId).collect();
+    let text = resolve_roles(text, &nodes, new_node(&nodes))?;
+    let parts: Vec<_> = text.split_inclusive(is_separator).collect();
+    let may_be_name = |position: &usize| {
+        let word = parts[*position].trim_end_matches(is_separator);
+        word.starts_with(char::is_alphabetic) && word.parse::<NodeId>().is_err()
+    };
+    let candidates: Vec<_> = (1..parts.len()).filter(may_be_name).take(NAMES_MAX).collect();
+
+    // Each bit of a choice stands for one candidate. The samples count down, so that no role has the same.
+    for choice in 0..1_u32 << candidates.len() {
+        let mut filled: Vec<_> = parts.iter().map(|part| (*part).to_owned()).collect();
+        for (bit, position) in candidates.iter().enumerate().filter(|(bit, _)| choice & 1 << bit != 0) {
+            let separator = parts[*position].trim_start_matches(|c| !is_separator(c));
+            filled[*position] = format!("n{}{separator}", nodes[nodes.len() - 1 - bit].0);
+        }
+        let filled = filled.concat();
+        if StepFault::parse(&filled, Grammar::default()).is_ok() {
+            return Ok(filled);
+        }
+    }
+    Ok(text)
 }
 
 /// Replaces each word of `text` for which `node` returns a node id.

@@ -134,6 +134,7 @@ pub(super) fn report(verdict: DrillVerdict) -> DrillReport {
         }),
         steady_before: vec![condition_result("leaders == 1", ConditionStatus::Held, "1")],
         steps: vec![step(verdict)],
+        steps_not_run: Vec::new(),
         steady_after: vec![condition_result(
             "leaders == 1",
             if verdict == DrillVerdict::Broke { ConditionStatus::Failed } else { ConditionStatus::Held },

@@ -56,6 +56,11 @@ pub fn parse(line: &str) -> Result<Operation, GrammarError> {
     Grammar::default().parse(line)
 }
 
+/// Whether a character ends the name of a member, as in `m1<>m2` or `m1,m2/m3`.
+pub(crate) fn is_separator(character: char) -> bool {
+    character.is_whitespace() || ",/<>".contains(character)
+}
+
 /// Returns whether the arguments of `verb` are the user's own keys and values.
 pub(crate) fn takes_text(verb: &str) -> bool {
     verb.eq_ignore_ascii_case(SUBMIT) || verb.eq_ignore_ascii_case(READ)

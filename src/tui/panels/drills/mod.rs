@@ -210,15 +210,21 @@ pub(crate) fn on_update(state: &mut State, update: DrillUpdate) {
             let text = format!("{}: {}; D shows the report", run.title, end.verdict);
             // The event log keeps the verdict and the path after the report has been closed.
             let location = end.report_dir.as_ref().map_or_default(|dir| format!("; the report is {dir}/drill.html"));
-            let line = safe(&format!("drill {}: {}{location}", run.title, end.verdict));
-            let now = state.view.now;
-            state.events.push(EventLine::remark(now, state.view.unix_time_at(now), line, Tone::Info));
+            let line = format!("drill {}: {}{location}", run.title, end.verdict);
             run.end = Some(end);
+            record(state, &line);
             if !matches!(state.mode, InputMode::Drills(_)) {
                 toast(state, Tone::Info, text);
             }
         }
     }
+}
+
+/// Adds a line about a drill to the milestones.
+fn record(state: &mut State, text: &str) {
+    let now = state.view.now;
+    let line = EventLine::remark(now, state.view.unix_time_at(now), safe(text), Tone::Info);
+    state.events.push(EventLine { milestone: Some(safe(text)), ..line });
 }
 
 type Lines = Vec<Vec<Span>>;
@@ -322,8 +328,15 @@ fn plan_lines(state: &State, drills: &DrillsPanel, theme: &Theme, columns: u16) 
         for text in &step.prepare {
             push_labeled(&mut lines, theme, columns, "first", text, muted);
         }
-        for fault in preview(state, step) {
-            push_fault(&mut lines, theme, columns, &fault);
+        // Who leads after the first step, and so who has which role, is not known yet.
+        if number == 1 {
+            for fault in preview(state, step) {
+                push_fault(&mut lines, theme, columns, &fault);
+            }
+        } else {
+            for fault in &step.faults {
+                push_labeled(&mut lines, theme, columns, "fault", fault, theme.style(Slot::Input));
+            }
         }
         for text in &step.concurrent {
             push_labeled(&mut lines, theme, columns, "meanwhile", text, muted);

@@ -50,7 +50,7 @@ pub(super) fn preview(state: &State, step: &Step) -> Vec<FaultPreview> {
     let roles = names::roles(view);
     let new = names::new_member(view);
     let one = |text: &String| {
-        let filled = names::resolve_roles(text, &roles, new).map_err(|reason| reason.0);
+        let filled = names::resolve_roles(&view.with_node_numbers(text), &roles, new).map_err(|reason| reason.0);
         let fault = filled.and_then(|filled| StepFault::parse(&filled, grammar));
         let nothing =
             FaultPreview { text: text.clone(), operation: None, impact: None, expected: None, unsupported: None };
@@ -121,7 +121,8 @@ fn member_change(state: &State, drill: &Drill) -> Option<Operation> {
     let roles = names::roles(&state.view);
     let mut lines = drill.steps.iter().flat_map(|step| step.prepare.iter().chain(&step.faults).chain(&step.concurrent));
     lines.find_map(|line| {
-        let line = names::resolve_roles(line, &roles, names::new_member(&state.view)).ok()?;
+        let line =
+            names::resolve_roles(&state.view.with_node_numbers(line), &roles, names::new_member(&state.view)).ok()?;
         state.session.grammar().parse(&line).ok().filter(|operation| matches!(operation, Operation::Members(_)))
     })
 }
@@ -189,6 +190,7 @@ pub(crate) fn start(state: &mut State, request: DrillRequest) -> Vec<Effect> {
     let title = request.listed.drill.name.clone();
     state.mode = InputMode::Drills(drills);
     state.search = None;
+    super::record(state, &format!("drill {title} starts"));
     state.drill = Some(DrillRun { title, progress: DrillProgress::default(), is_aborting: false, end: None });
     vec![Effect::StartDrill(request)]
 }
