@@ -1,4 +1,5 @@
 //! `raft-tui watch` prints cluster events, and a status line whenever the cluster's health changes.
+//! For people it prints the milestones that the dashboard lists, and in JSON every event.
 //!
 //! If the output is read too slowly, events are dropped and replaced by their count.
 
@@ -16,13 +17,16 @@ use crate::cli::Exit;
 use crate::cli::connect::Masking;
 use crate::cli::errors::UnreachableError;
 use crate::cli::lines::LineFormat;
-use crate::cli::repeats::EventCollapser;
 use crate::cli::thresholds::LimitArguments;
 use crate::diagnosis::report::status::StatusDocument;
 use crate::diagnosis::{self, summary};
+use crate::model::narrate::describe_event;
 use crate::model::{ClusterEvent, ClusterView};
 use crate::session::Session;
 use crate::session::handle::is_reached;
+use crate::tui::milestones;
+use crate::util::text::{safe, utc};
+use crate::util::units::clock;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
@@ -89,12 +93,12 @@ pub(crate) async fn run(
     let mut last = standing(form, &first);
     writeln!(out, "{}", status_line(form, &first))?;
     out.flush()?;
-    let mut printer = EventPrinter { form, last_number: 0, repeats: EventCollapser::new(form) };
+    let mut printer = EventPrinter { form, last_number: 0 };
     loop {
         tokio::select! {
-            () = end.requested() => return printer.end(out),
-            error = session.locked_out() => return printer.end(out).and(Err(error.into())),
-            () = &mut deadline => return printer.end(out),
+            () = end.requested() => return Ok(Exit::Success),
+            error = session.locked_out() => return Err(error.into()),
+            () = &mut deadline => return Ok(Exit::Success),
             event = events.recv() => {
                 let Some(event) = event else { return Err(UnreachableError("lost the connection to the cluster".into()).into()) };
                 printer.print(&event, &session.view.borrow(), out)?;
@@ -120,11 +124,10 @@ pub(crate) async fn run(
     }
 }
 
-/// Prints events, reports dropped events and collapses repeated events.
+/// Prints events, and reports those that were dropped.
 struct EventPrinter {
     form: LineFormat,
     last_number: u64,
-    repeats: EventCollapser,
 }
 
 impl EventPrinter {
@@ -134,18 +137,23 @@ impl EventPrinter {
         if missed > 0 {
             writeln!(out, "{}", self.form.missed(missed))?;
         }
-        for line in self.repeats.lines(event, view.unix_time_at(event.at)) {
+        let line = match self.form {
+            LineFormat::Json => self.form.event(event, view.unix_time_at(event.at)),
+            LineFormat::Text | LineFormat::AsciiText => self.milestone(event, view),
+        };
+        if let Some(line) = line {
             writeln!(out, "{line}")?;
         }
         Ok(())
     }
 
-    fn end(&mut self, out: &mut dyn Write) -> anyhow::Result<Exit> {
-        for line in self.repeats.finish() {
-            writeln!(out, "{line}")?;
+    fn milestone(&self, event: &ClusterEvent, view: &ClusterView) -> Option<String> {
+        if milestones::is_restart_of_process(view, event) {
+            return None;
         }
-        out.flush()?;
-        Ok(Exit::Success)
+        let text = milestones::describe(view, event, &describe_event(event)?, None)?;
+        let time = view.unix_time_at(event.at).map_or_else(|| clock(event.at), |at| utc(at.since_start()));
+        Some(format!("{time} {}", self.form.transliterate(&safe(&text))))
     }
 }
 

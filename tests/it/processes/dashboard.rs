@@ -166,7 +166,7 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
         let watches = [
             vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=true"],
             vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values", "-o", "jsonl"],
-            vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=false"],
+            vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=false", "-o", "jsonl"],
         ];
         let watches = watches.map(|arguments| scope.spawn(move || program(&arguments)));
         // Repeat the writes, because the `watch` processes may not have connected yet.
@@ -178,10 +178,11 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
         watches.map(|watch| watch.join().expect("the thread should not panic"))
     });
     assert!(has_secret(&watched[2]), "{}", watched[2]);
-    for output in &watched[..2] {
-        assert!(!has_secret(output) && output.contains("SET k") && output.contains("‹51 bytes›"), "{output}");
-        assert!(output.contains("values are masked") || output.contains("\"values_masked\":true"), "{output}");
-    }
+    let [for_people, json, _] = &watched;
+    assert!(!has_secret(json) && json.contains("SET k") && json.contains("‹51 bytes›"), "{json}");
+    assert!(json.contains("\"values_masked\":true"), "{json}");
+    assert!(for_people.starts_with("= n1 leads") && for_people.contains("values are masked"), "{for_people}");
+    assert!(!has_secret(for_people) && !for_people.contains("entry"), "{for_people}");
     unmasked.until_shown("CAS k9 hunter2");
     masked.until_shown("CAS k9 <51 bytes> <52 bytes>");
     // For each pane, check the zoomed view, the details of the first row, and the help.

@@ -24,9 +24,9 @@ fn start(count: u64, shell: &Shell) -> Nodes {
     nodes
 }
 
-/// Returns what `watch` prints about a write.
+/// Returns what `watch` prints about a write, which it does only in JSON.
 fn watched_write(shell: &Shell, flags: &str) -> String {
-    let mut watch = shell.command(&format!("exec raft-tui watch {flags} > watched"));
+    let mut watch = shell.command(&format!("exec raft-tui watch -o jsonl {flags} > watched"));
     let _watch = ChildGuard(watch.spawn().expect("the program should start"));
     let write = format!("raft-tui submit SET password hunter2 {flags}; grep 'SET password' watched");
     eventually!(shell.run(&write).code == 0, "{}", shell.read("watched"));

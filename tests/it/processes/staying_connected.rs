@@ -33,7 +33,7 @@ impl Programs {
             ["--endpoints", &nodes.endpoints(), "--token-file", token.to_str().expect("the path should be UTF-8")];
         let spawn = |verb: &str, output: Stdio| {
             let mut command = clean_command(PROGRAM);
-            command.arg(verb).args(flags).stdin(Stdio::piped()).stdout(output).stderr(Stdio::null());
+            command.args(verb.split(' ')).args(flags).stdin(Stdio::piped()).stdout(output).stderr(Stdio::null());
             ChildGuard(command.spawn().expect("the process should start"))
         };
         let mut client = spawn("client", Stdio::piped());
@@ -44,7 +44,10 @@ impl Programs {
             runtime,
             answers: BufReader::new(client.0.stdout.take().expect("the stream should be piped")),
             client,
-            watch: spawn("watch", File::create(nodes.path("watch.log")).expect("the file should be created").into()),
+            watch: spawn(
+                "watch -o jsonl",
+                File::create(nodes.path("watch.log")).expect("the file should be created").into(),
+            ),
             dashboard: Terminal::start(160, 45, &[&["attach"][..], &flags].concat()),
         };
         programs.assert_carry_on(nodes, "first");
