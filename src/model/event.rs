@@ -117,6 +117,8 @@ pub enum PolledChange {
     Elected { term: Option<Term> },
     /// Anything else, as it is displayed after the member's name.
     Other(String),
+    /// The member has begun to follow this leader.
+    Follows { leader: NodeId, term: Option<Term> },
 }
 
 impl fmt::Display for PolledChange {
@@ -125,6 +127,8 @@ impl fmt::Display for PolledChange {
             Self::Elected { term: Some(term) } => write!(f, "is the leader in term {term}"),
             Self::Elected { term: None } => f.write_str("is the leader"),
             Self::Other(text) => f.write_str(text),
+            Self::Follows { leader, term: Some(term) } => write!(f, "follows {leader} in term {term}"),
+            Self::Follows { leader, term: None } => write!(f, "follows {leader}"),
         }
     }
 }

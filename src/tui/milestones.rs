@@ -4,7 +4,8 @@
 use crate::diagnosis::{entries, paper_rules};
 use crate::model::narrate::{self, Severity};
 use crate::model::{
-    Answer, ClusterEvent, ClusterEventKind, ClusterView, Hosting, LogEntry, Operation, SimulationOperation, impact,
+    Answer, ClusterEvent, ClusterEventKind, ClusterView, Hosting, LogEntry, NodeView, Operation, PolledChange,
+    SimulationOperation, impact,
 };
 use crate::raft::event::StepDownReason;
 use crate::raft::{Event, EventKind, NodeId};
@@ -23,6 +24,12 @@ pub(crate) fn describe(
             let is_notable = is_notable(&event.kind) || narrate::severity(cluster_event) == Severity::Error;
             is_notable.then(|| narrate::describe_raft_event(*node, event))
         }),
+        // A leader that this console reads announces itself.
+        ClusterEventKind::Polled { change: PolledChange::Follows { leader, .. }, .. }
+            if view.node(*leader).is_some_and(NodeView::is_running) =>
+        {
+            None
+        }
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::ShuttingDown { .. }

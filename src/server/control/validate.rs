@@ -155,7 +155,7 @@ fn event_kind(what: &mut ClusterEventKind) {
             sanitize_message(kind);
             sanitize_message(text);
         }
-        ClusterEventKind::Polled { change: PolledChange::Elected { .. }, .. }
+        ClusterEventKind::Polled { change: PolledChange::Elected { .. } | PolledChange::Follows { .. }, .. }
         | ClusterEventKind::ShuttingDown { .. }
         | ClusterEventKind::Dropped { .. }
         | ClusterEventKind::Outage(_)

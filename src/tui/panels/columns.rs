@@ -1,6 +1,9 @@
 //! The columns of the node table: their names, which of them fit, and what each cell shows.
 
+use std::collections::BTreeSet;
+
 use super::data;
+use crate::model::address;
 use crate::model::{ClusterView, Feature, Figure, Hosting, Metrics, NodeView, ReadProbe, STALE_AGE, Unit};
 use crate::raft::status::Status;
 use crate::raft::{Index, Role};
@@ -8,6 +11,7 @@ use crate::tui::theme::Slot;
 use crate::tui::widgets::context::DrawContext;
 use crate::tui::widgets::text::{Span, span, width};
 use crate::tui::{layout, operator_layout};
+use crate::util::text::safe;
 use crate::util::units::{age, counted, duration, percent, rate, short_count, size};
 
 /// The priority of columns that are shown even if `--columns` omits them. These are the columns for
@@ -22,6 +26,7 @@ pub enum Column {
     #[value(skip)]
     Side,
     Pid,
+    Host,
     Term,
     Vote,
     Follows,
@@ -94,6 +99,8 @@ impl Column {
             Self::Votes => view.members.is_joint(),
             Self::Side => context.groups.len() > 1,
             Self::Pid => pid_width(view) > 0,
+            // One host for all tells nothing about a member.
+            Self::Host => view.nodes.iter().filter_map(host).collect::<BTreeSet<_>>().len() > 1,
             Self::Age | Self::Rtt => view.session.hosting != Hosting::InProcess,
             Self::Database | Self::Reads => view.has(Feature::Database),
             Self::First
@@ -115,7 +122,7 @@ impl Column {
     fn is_polled_default(self, node: &NodeView) -> bool {
         let vitals = &node.vitals;
         match self {
-            Self::Commit | Self::Follows | Self::Age | Self::Pid => true,
+            Self::Commit | Self::Follows | Self::Age | Self::Pid | Self::Host => true,
             Self::Term | Self::Last => node.term.is_some(),
             Self::Applied | Self::Lag => node.applied.is_some(),
             Self::Sent | Self::Received => vitals.figures.contains_key(&Figure::SentBytes),
@@ -151,6 +158,7 @@ impl Column {
             Self::Votes => text("votes", ALWAYS, 6, votes),
             Self::Side => text("side", ALWAYS, 8, |c, n| vec![c.side(n.id).unwrap_or_else(|| c.unknown())]),
             Self::Pid => number("pid", 14, pid_width(context.view), |c, n| c.value(n, process_id(n))),
+            Self::Host => text("host", 12, host_width(context.view), |c, n| c.value(n, host(n).map(safe))),
             Self::Term => number("term", 20, widest(|node| Some(node.term?.0)), |c, n| c.value(n, n.term)),
             Self::Vote => text("vote", 10, name.max(4), |c, n| c.value(n, n.voted_for)),
             Self::Follows => text("follows", 5, name.max(7), follows),
@@ -183,6 +191,17 @@ impl Column {
             Self::Rtt => number("rtt", 3, 6, round_trip),
         }
     }
+}
+
+/// Returns the host at which an attached console reaches a member.
+fn host(node: &NodeView) -> Option<&str> {
+    let address = &node.connection.as_ref()?.address;
+    if address.is_empty() { None } else { Some(address::host(address)) }
+}
+
+fn host_width(view: &ClusterView) -> u16 {
+    let widths = view.nodes.iter().filter_map(host).map(|host| width(&safe(host)));
+    widths.fold(width("host"), u16::max)
 }
 
 /// Returns all columns that this cluster can fill.

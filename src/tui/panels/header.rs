@@ -213,11 +213,21 @@ fn mode(state: &State, theme: &Theme) -> Option<StatusItem> {
     Some(StatusItem { priority: 9, long, short })
 }
 
-/// Returns the age of the oldest report among the nodes that answer.
-fn report_age(state: &State, theme: &Theme) -> Span {
+/// Returns the age of the oldest report among the nodes that answer, and the time of day. A narrow header
+/// has room for one of them, which is the age unless all reports are current.
+fn attached_clock(state: &State, theme: &Theme) -> Vec<Span> {
     let oldest = state.view.nodes.iter().filter(|node| node.is_running()).filter_map(|node| state.age(node)).max();
     let slot = if oldest >= Some(STALE_AGE) { Slot::Warn } else { Slot::Muted };
-    span(format!("age {}", or_dash(oldest.map(age))), theme.style(slot))
+    let report_age = span(format!("age {}", or_dash(oldest.map(age))), theme.style(slot));
+
+    let Some(time) = time_of_day(state) else { return vec![report_age] };
+    if state.display.width() >= LONG_CLOCK_WIDTH {
+        vec![report_age, span(format!("  {time}"), theme.style(Slot::Muted))]
+    } else if oldest.is_some_and(|age| age < STALE_AGE) {
+        vec![span(time, theme.style(Slot::Muted))]
+    } else {
+        vec![report_age]
+    }
 }
 
 /// Formats the playback position in cluster time.
@@ -250,17 +260,30 @@ fn speed(state: &State) -> String {
     format!("{} {text} {}", state.keymap.key_of(BrowseAction::Slower), state.keymap.key_of(BrowseAction::Faster))
 }
 
+/// Formats the wall clock of an attached console. A narrow header has no room for the zone.
+fn time_of_day(state: &State) -> Option<String> {
+    if state.view.session.hosting != Hosting::Attached {
+        return None;
+    }
+    let time = state.time_of_day(state.view.unix_time_at(state.view.now)?);
+    Some(if state.display.width() >= LONG_CLOCK_WIDTH { format!("{time} UTC") } else { time })
+}
+
 /// Returns the right end of the header: the pace, and the cluster's time.
 fn clock(state: &State, theme: &Theme) -> Vec<Span> {
     let view = &state.view;
     let is_wide = state.display.width() >= LONG_CLOCK_WIDTH;
     let is_attached = view.session.hosting == Hosting::Attached;
     let pace = match &state.replay {
-        Some(here) => return vec![span(position(state, here), theme.style(Slot::Stopped))],
+        Some(here) => {
+            let position = span(position(state, here), theme.style(Slot::Stopped));
+            let time = time_of_day(state).map(|time| span(format!("{time} "), theme.style(Slot::Muted)));
+            return time.into_iter().chain([position]).collect();
+        }
         None if state.session.is_closed() => {
             span(if is_attached { " CONNECTION ENDED " } else { " CLUSTER ENDED " }, theme.style(Slot::Violation))
         }
-        None if is_attached => return vec![report_age(state, theme)],
+        None if is_attached => return attached_clock(state, theme),
         None if view.stopped => span(" PAUSED ", theme.style(Slot::Stopped)),
         None => span(speed(state), theme.style(Slot::Muted)),
     };

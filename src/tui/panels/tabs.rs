@@ -83,9 +83,14 @@ pub(crate) fn open(state: &mut State, tab: Tab) -> Vec<Effect> {
     Vec::new()
 }
 
-/// Opens the next or the previous tab. This skips the scenes, because they change the cluster.
+/// Returns the tabs in the row. The scenes change the cluster, so only their own key leads to them.
+fn in_row(state: &State) -> impl Iterator<Item = Tab> {
+    Tab::ALL.into_iter().filter(|tab| tab.is_available(state) && *tab != Tab::Scenes)
+}
+
+/// Opens the next or the previous tab.
 pub(crate) fn step(state: &mut State, is_forward: bool) -> Vec<Effect> {
-    let tabs: Vec<_> = Tab::ALL.into_iter().filter(|tab| tab.is_available(state) && *tab != Tab::Scenes).collect();
+    let tabs: Vec<_> = in_row(state).collect();
     let here = tabs.iter().position(|tab| *tab == Tab::current(state)).unwrap_or(0);
     let next = if is_forward { here + 1 } else { here + tabs.len() - 1 };
     open(state, tabs[next % tabs.len()])
@@ -95,7 +100,7 @@ pub(crate) fn step(state: &mut State, is_forward: bool) -> Vec<Effect> {
 fn place(state: &State, row: Rect) -> Vec<(Tab, Rect)> {
     let mut placed = Vec::new();
     let mut x = row.x;
-    for tab in Tab::ALL.into_iter().filter(|tab| tab.is_available(state)) {
+    for tab in in_row(state) {
         let area = Rect { x, width: width(tab.title()) + 2, ..row };
         if area.right() > row.right() {
             break;

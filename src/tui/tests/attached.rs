@@ -114,7 +114,8 @@ fn attached_popups_match_snapshots() {
 fn header_shows_cluster_and_session_mode() {
     for (width, height) in SIZES {
         let observe = Screen::new(width, height, views::attached());
-        assert!(observe.shows(&["prod-eu", "n3 leads term 7", "age 0.1s"]), "{}", observe.text());
+        assert!(observe.shows(&["prod-eu", "n3 leads term 7", "15:00:00"]), "{}", observe.text());
+        assert!(width < 110 || observe.shows(&["age 0.1s  15:00:00 UTC"]), "{}", observe.text());
         assert!(observe.shows(&["Cluster", "read-only"]) && observe.shows(&["accepts faults"]));
 
         let drill = Screen::new(width, height, views::drill());
@@ -183,7 +184,7 @@ fn node_without_report_shows_no_numbers() {
     for (width, height) in SIZES {
         let rendered = Screen::new(width, height, views::never_reached()).text();
         let row = rendered.lines().find_map(|line| line.split_once("n5 ? no answer")).map(|(_, cells)| cells);
-        let cells = row.unwrap_or_else(|| panic!("{rendered}"));
+        let cells = row.unwrap_or_else(|| panic!("{rendered}")).replace("10.0.0.5", "");
         assert!(cells.contains('–') && !cells.contains(|c: char| c.is_ascii_digit()), "{cells}");
     }
     let mut screen = Screen::new(80, 24, views::never_reached());

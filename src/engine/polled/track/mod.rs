@@ -536,10 +536,9 @@ impl MemberTracker {
                 // earlier commit samples, so that the entry does not count toward the write rate.
                 history.commits.iter_mut().for_each(|(_, commit)| *commit = commit.saturating_add(1));
             }
-            let in_term = now.term.map_or_default(|term| format!(" in term {term}"));
             let change = match now.leader.as_ref().and_then(|leader| directory.id(leader)) {
                 _ if now.role == Role::Leader => PolledChange::Elected { term: now.term.map(Term) },
-                Some(leader) => PolledChange::Other(format!("follows {leader}{in_term}")),
+                Some(leader) => PolledChange::Follows { leader, term: now.term.map(Term) },
                 None => PolledChange::Other("has lost its leader".into()),
             };
             self.changes.push((now_us, change));
