@@ -145,16 +145,17 @@ fn documentation_lists_all_metrics() {
 
 #[test]
 fn any_word_in_the_place_of_a_node_can_be_a_members_name() {
+    // Names are global, so these are ones that no other test gives to a member.
     for (text, expected) in [
-        ("crash cp-1.example", "crash n25"),
-        ("cut alpha<>beta", "cut n25<>n24"),
-        ("cut leader>m2", "cut n1>n25"),
-        ("partition a,b/c", "partition n25,n24/n23"),
-        ("slow-disk m1 80ms", "slow-disk n25 80ms"),
-        ("transfer m2", "transfer n25"),
+        ("crash drilled-1.example", "crash n25"),
+        ("cut port<>starboard", "cut n25<>n24"),
+        ("cut leader>drilled2", "cut n1>n25"),
+        ("partition fore,mid/aft", "partition n25,n24/n23"),
+        ("slow-disk drilled1 80ms", "slow-disk n25 80ms"),
+        ("transfer drilled2", "transfer n25"),
         // Keywords stay, and so does a mistake that no name explains.
         ("crash all", "crash all"),
-        ("slow-disk m1 slowly", "slow-disk m1 slowly"),
+        ("slow-disk drilled1 slowly", "slow-disk drilled1 slowly"),
     ] {
         assert_eq!(names::resolve_samples(text).unwrap(), expected);
     }
