@@ -8,6 +8,7 @@ mod analysis;
 pub mod clock;
 #[cfg(feature = "console")]
 pub(crate) mod group_checklist;
+#[cfg(feature = "console")]
 pub mod groups;
 pub mod handle;
 pub(crate) mod hub;

@@ -16,7 +16,7 @@ use crate::model::{
 };
 use crate::raft::{Configuration, Event, NodeId};
 use crate::session::hub::HubConfig;
-use crate::util::time::UnixTime;
+use crate::util::time::{ClusterDuration, UnixTime};
 
 /// What a session remembers in order to explain its cluster.
 pub(crate) struct Analysis {
@@ -145,5 +145,15 @@ pub(crate) fn why(view: &ClusterView, topic: Topic) -> Answer {
     match diagnosis.reason.refusal() {
         Some(code) => Answer::Refused { code, message: why.message().into() },
         None => Answer::Done(why.line()),
+    }
+}
+
+/// Answers `wait healthy` by evidence that is no older than `since`. The error says what is in the way.
+pub(crate) fn health(view: &ClusterView, voters: Option<usize>, since: ClusterDuration) -> Result<String, String> {
+    let obstacles = diagnosis::obstacles::keeping_from_health(view, voters, since);
+    if obstacles.is_empty() {
+        Ok(format!("the cluster is healthy, with {}", diagnosis::describe_membership(view)))
+    } else {
+        Err(diagnosis::describe_obstacles(&obstacles, &[]))
     }
 }

@@ -12,9 +12,9 @@ mod none;
 mod signals;
 
 #[cfg(feature = "console")]
-pub(super) use full::{Analysis, NoService, best_successor, is_quiet, why};
+pub(super) use full::{Analysis, NoService, best_successor, health, is_quiet, why};
 #[cfg(not(feature = "console"))]
-pub(super) use none::{Analysis, NoService, best_successor, is_quiet, why};
+pub(super) use none::{Analysis, NoService, best_successor, health, is_quiet, why};
 
 use crate::model::ClusterEventKind;
 use crate::util::time::ClusterTime;

@@ -12,7 +12,7 @@ use crate::model::{
 };
 use crate::raft::{Configuration, Event, NodeId};
 use crate::session::hub::HubConfig;
-use crate::util::time::UnixTime;
+use crate::util::time::{ClusterDuration, UnixTime};
 
 pub(crate) struct Analysis;
 
@@ -90,4 +90,8 @@ pub(crate) fn is_quiet(view: &ClusterView) -> bool {
 
 pub(crate) fn why(_: &ClusterView, _: Topic) -> Answer {
     Answer::Refused { code: RefusalCode::Unsupported, message: "`why` needs the feature `console`".into() }
+}
+
+pub(crate) fn health(_: &ClusterView, _: Option<usize>, _: ClusterDuration) -> Result<String, String> {
+    Err("`wait healthy` needs the feature `console`".to_owned())
 }

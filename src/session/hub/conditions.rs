@@ -7,14 +7,13 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::availability;
-use crate::diagnosis::obstacles::keeping_from_health;
-use crate::diagnosis::{describe_membership, describe_obstacles};
 use crate::model::topology::Topology;
 use crate::model::{
     Answer, ClusterView, Condition, Hosting, NodeView, OperationId, RefusalCode, Refused, RunState, SessionMode,
     message,
 };
 use crate::raft::{NodeId, format_node_ids};
+use crate::session::analysis;
 use crate::util::units::or_dash;
 
 pub(super) struct Wait {
@@ -164,16 +163,13 @@ fn evaluate(
         }
         Condition::Healthy { voters } => {
             let since = view.pace.to_cluster(now.saturating_duration_since(wait.started));
-            let obstacles = keeping_from_health(view, voters, since);
-            if !obstacles.is_empty() {
-                return Err(describe_obstacles(&obstacles, &[]));
-            }
+            let text = analysis::health(view, voters, since)?;
 
             // Nodes in this process have no connection whose age would date their reports.
             if view.session.hosting != Hosting::Attached {
                 fresh_reports(wait, view, fresh)?;
             }
-            Ok(format!("the cluster is healthy, with {}", describe_membership(view)))
+            Ok(text)
         }
         Condition::Applied { node, index } => {
             let reports = fresh_reports(wait, view, fresh)?;
