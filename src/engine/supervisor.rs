@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::process::{Child, Command, ExitStatus};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 
 use crate::raft::NodeId;
 
@@ -47,6 +47,14 @@ impl Supervisor {
         self.signal(node, if paused { Signal::STOP } else { Signal::CONT })
     }
 
+    /// Returns whether a signal has stopped a node's process, whoever has sent it.
+    pub(super) fn is_stopped(&self, node: NodeId) -> bool {
+        // Without NOWAIT, the system would report each stop only once.
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let Some(child) = self.children.get(&node) else { return false };
+        waitid(WaitId::Pid(Pid::from_child(child)), options).is_ok_and(|status| status.is_some_and(|it| it.stopped()))
+    }
+
     /// Sends SIGTERM to a node, and closes its standard input.
     pub(super) fn terminate(&mut self, node: NodeId) {
         self.signal(node, Signal::TERM);
@@ -84,5 +92,28 @@ impl Supervisor {
         kill_process(Pid::from_child(child), signal)
             .inspect_err(|error| tracing::warn!(%node, %error, "cannot send a signal to the node"))
             .is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::support::wait::until;
+
+    #[test]
+    fn child_is_known_to_be_stopped_for_as_long_as_it_is() {
+        let node = NodeId(1);
+        let mut supervisor = Supervisor::default();
+        supervisor.spawn(node, Command::new("cat").stdin(std::process::Stdio::piped())).unwrap();
+        assert!(!supervisor.is_stopped(node));
+
+        for _ in 0..2 {
+            supervisor.signal(node, Signal::STOP);
+            until("the child to stop", || supervisor.is_stopped(node).then_some(()));
+            assert!(supervisor.reap().is_empty() && supervisor.is_stopped(node));
+            supervisor.signal(node, Signal::CONT);
+            until("the child to continue", || (!supervisor.is_stopped(node)).then_some(()));
+        }
+        assert!(supervisor.kill_and_wait(node));
     }
 }

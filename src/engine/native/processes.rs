@@ -604,7 +604,7 @@ impl ProcessStatus for ProcessCluster {
         if let Some(at_us) = process.killed_at_us {
             return Some(RunState::Crashed { at: RealTime::from_micros(at_us) });
         }
-        if process.paused {
+        if process.paused || self.supervisor.is_stopped(view.id) {
             return Some(RunState::Paused);
         }
         let epoch = view.status().map(|status| status.epoch);
