@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
+use tokio::time::Instant;
 
 use super::{Endpoints, Output, OutputArguments, ShutdownSignal, time};
 use crate::cli::Exit;
@@ -33,6 +34,9 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui watch 10.0.0.1:7101
   raft-tui watch --record recordings --record-limit 200MiB
   raft-tui watch -o jsonl --for 10s | jq 'select(.e == \"status\")'";
+
+/// An election passes through several states, of which people need to read none.
+const STATUS_PATIENCE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct WatchArguments {
@@ -90,7 +94,8 @@ pub(crate) async fn run(
     if !is_reached(&first) && arguments.record.is_none() {
         return Err(UnreachableError::timed_out(&first).into());
     }
-    let mut last = standing(form, &first);
+    let patience = if form == LineFormat::Json { Duration::ZERO } else { STATUS_PATIENCE };
+    let mut status = StatusLines { patience, printed: standing(form, &first), pending: None };
     writeln!(out, "{}", status_line(form, &first))?;
     out.flush()?;
     let mut printer = EventPrinter { form, last_number: 0 };
@@ -113,14 +118,37 @@ pub(crate) async fn run(
                     return Err(UnreachableError("lost the connection to the cluster".into()).into());
                 }
                 let seen = view.borrow_and_update().clone();
-                let now = standing(form, &seen);
-                if now != last {
+                if status.is_due(standing(form, &seen)) {
                     writeln!(out, "{}", status_line(form, &seen))?;
                     out.flush()?;
-                    last = now;
                 }
             }
         }
+    }
+}
+
+/// Decides when to print a status line.
+struct StatusLines {
+    /// How long a new state must last first.
+    patience: Duration,
+    printed: Vec<String>,
+    /// A state that differs from the printed one, and since when it stands.
+    pending: Option<(Vec<String>, Instant)>,
+}
+
+impl StatusLines {
+    fn is_due(&mut self, standing: Vec<String>) -> bool {
+        let pending = self.pending.take();
+        if standing == self.printed {
+            return false;
+        }
+        let since = pending.filter(|(before, _)| *before == standing).map_or_else(Instant::now, |(_, since)| since);
+        if since.elapsed() < self.patience {
+            self.pending = Some((standing, since));
+            return false;
+        }
+        self.printed = standing;
+        true
     }
 }
 
