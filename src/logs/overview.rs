@@ -124,10 +124,8 @@ fn describe(finding: &Finding, clock: &Clock) -> Vec<String> {
         && let Some(span) = clock.span(Some(Time(last.from)), Some(Time(last.to)))
     {
         let _ = match finding.episodes.len() - 1 {
-            // A line without a time follows one that has it.
-            _ if finding.last_at.is_none() => {
-                write!(line, " (after {})", span.split(" to ").next().unwrap_or_default())
-            }
+            // A line without a time of its own may have come long after the one before it.
+            _ if finding.last_at.is_none() => Ok(()),
             0 => write!(line, " ({span})"),
             1 => write!(line, " ({span}, and once before)"),
             times => write!(line, " ({span}, and {times} times before)"),
