@@ -100,9 +100,9 @@ impl LineFormat {
                         (Some(*node), Some(event.term.0), safe(&event.kind.to_string()))
                     }
                     ClusterEventKind::RunState { node, run_state } => (Some(*node), None, run_state.name().to_owned()),
-                    ClusterEventKind::Note { node, .. } | ClusterEventKind::ShuttingDown { node } => {
-                        (Some(*node), None, "note".to_owned())
-                    }
+                    ClusterEventKind::Note { node, .. }
+                    | ClusterEventKind::ShuttingDown { node }
+                    | ClusterEventKind::RunEnded { node, .. } => (Some(*node), None, "note".to_owned()),
                     ClusterEventKind::Finding { node, kind, ending: Some(_), .. }
                         if Kind::named(kind).is_some_and(|kind| kind.is(Trait::RunState)) =>
                     {

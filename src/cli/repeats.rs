@@ -69,7 +69,8 @@ impl EventCollapser {
             ClusterEventKind::Node { node, .. }
             | ClusterEventKind::RunState { node, .. }
             | ClusterEventKind::Note { node, .. }
-            | ClusterEventKind::ShuttingDown { node } => Some(*node),
+            | ClusterEventKind::ShuttingDown { node }
+            | ClusterEventKind::RunEnded { node, .. } => Some(*node),
             ClusterEventKind::Applied { .. }
             | ClusterEventKind::Faults { .. }
             | ClusterEventKind::Dropped { .. }

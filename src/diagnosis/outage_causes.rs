@@ -89,8 +89,9 @@ pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reas
         return seen;
     }
 
-    // The view also has the error with which the leader was lost.
-    if !cost_majority && matches!(&seen, Reason::LeaderLost { problems, .. } if !problems.is_empty()) {
+    // The view has the error with which the leader was lost. Only the leader's journal knows more.
+    let has_journal = incidents.iter().any(|it| it.run_end.is_some());
+    if !cost_majority && !has_journal && matches!(&seen, Reason::LeaderLost { problems, .. } if !problems.is_empty()) {
         return seen;
     }
     Reason::Incidents { cost_majority, texts: incidents.into_iter().map(Incident::describe).collect() }

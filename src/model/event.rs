@@ -108,6 +108,28 @@ pub enum ClusterEventKind {
     },
     /// A node was asked to stop. Only its journal has this event.
     ShuttingDown { node: NodeId },
+    /// A node has restarted, and its journal says how its previous run ended. The session generates this event.
+    RunEnded { node: NodeId, end: RunEnd },
+}
+
+/// How a run of a node ended, according to its own journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RunEnd {
+    Shutdown,
+    Halt,
+    /// The journal has no last entry for the run.
+    Kill,
+}
+
+impl RunEnd {
+    /// Returns the words that follow the node's name.
+    pub(crate) const fn words(self) -> &'static str {
+        match self {
+            Self::Shutdown => "was shut down on request",
+            Self::Halt => "halted itself",
+            Self::Kill => "was killed or lost power",
+        }
+    }
 }
 
 /// What the console saw change between two polls of a member.

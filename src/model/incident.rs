@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::event::RunEnd;
 use super::kind::{Kind, Trait};
 use super::native_report::RunState;
 use crate::raft::NodeId;
@@ -70,11 +71,13 @@ pub struct Incident {
     pub bound: Bound,
     /// Whether it ended with a new process.
     pub is_restart: bool,
+    /// How the member's run ended, if its journal has said so.
+    pub run_end: Option<RunEnd>,
 }
 
 impl Incident {
     pub(crate) const fn new(members: Vec<NodeId>, kind: FaultKind, text: String, began: ClusterTime) -> Self {
-        Self { members, kind, text, began, ended: None, bound: Bound::Exact, is_restart: false }
+        Self { members, kind, text, began, ended: None, bound: Bound::Exact, is_restart: false, run_end: None }
     }
 
     /// Returns the kind of finding, unless the fault was injected.
@@ -89,7 +92,11 @@ impl Incident {
 
     /// Formats what happened.
     pub(crate) fn describe(&self) -> String {
-        if self.is_restart { format!("{}, then restarted", self.text) } else { self.text.clone() }
+        match (self.run_end, self.members.first()) {
+            (Some(end), Some(member)) => format!("{member} {}, then restarted", end.words()),
+            _ if self.is_restart => format!("{}, then restarted", self.text),
+            _ => self.text.clone(),
+        }
     }
 }
 

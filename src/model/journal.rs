@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::event::ClusterEventKind;
+use super::event::RunEnd;
 use super::native_report::RunState;
 use crate::raft::{EventKind, NodeId};
 
@@ -29,6 +30,25 @@ pub struct JournalPart {
     pub entries: Vec<JournalEntry>,
     /// The number of events that were unreadable or never written.
     pub missing: u64,
+}
+
+impl JournalPart {
+    /// Returns how the run before the node's present one ended, unless the journal leaves that open or a
+    /// console has crashed the node.
+    pub(crate) fn end_of_previous_run(&self) -> Option<RunEnd> {
+        let is_start = |entry: &JournalEntry| matches!(&entry.kind, ClusterEventKind::Node { event, .. } if matches!(event.kind, EventKind::Started { .. }));
+        let present = self.entries.iter().rposition(is_start)?;
+        let earlier = &self.entries[..present];
+        let previous_run = &earlier[earlier.iter().rposition(is_start).unwrap_or(0)..];
+
+        match previous_run.iter().rfind(|entry| entry.is_last).map(|entry| &entry.kind) {
+            Some(ClusterEventKind::ShuttingDown { .. }) => Some(RunEnd::Shutdown),
+            Some(ClusterEventKind::RunState { run_state: RunState::Halted { .. }, .. }) => Some(RunEnd::Halt),
+            // An entry that could not be written, as on a full disk, may have been the last one.
+            None if self.missing == 0 && !previous_run.is_empty() => Some(RunEnd::Kill),
+            _ => None,
+        }
+    }
 }
 
 /// Returns the times of the restarts of `id` that followed neither a requested stop nor an injected
@@ -74,6 +94,7 @@ pub(crate) const fn is_milestone(kind: &ClusterEventKind) -> bool {
         }
         ClusterEventKind::Note { .. } | ClusterEventKind::ShuttingDown { .. } | ClusterEventKind::Faults { .. } => true,
         ClusterEventKind::Applied { .. }
+        | ClusterEventKind::RunEnded { .. }
         | ClusterEventKind::Dropped { .. }
         | ClusterEventKind::Clock { .. }
         | ClusterEventKind::Forecast { .. }

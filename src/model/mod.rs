@@ -138,7 +138,7 @@ pub use client_outcome::{ClientOutcome, FailureReason};
 pub use cluster_view::{ActiveFault, ClientsView, ClusterView, Hosting, LinkState, LoadView, SessionMode, SessionView};
 pub use data_sample::DataSample;
 pub use engine_info::{EngineInfo, Procedure, Repair};
-pub use event::{ClusterEvent, ClusterEventKind, Ending, OutagePhases, PolledChange};
+pub use event::{ClusterEvent, ClusterEventKind, Ending, OutagePhases, PolledChange, RunEnd};
 pub use faults::{MessagePattern, Rules};
 pub(crate) use feature::Feature;
 pub(crate) use figures::Unit;

@@ -59,6 +59,7 @@ pub(crate) fn severity(cluster_event: &ClusterEvent) -> Severity {
         }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::RunEnded { .. }
         | ClusterEventKind::Finding { ending: None, .. }
         | ClusterEventKind::Forecast { was_correct: Some(false), .. }
         | ClusterEventKind::LeaderGone { .. }
@@ -121,6 +122,9 @@ pub(crate) fn describe_event(cluster_event: &ClusterEvent) -> Option<String> {
         },
         ClusterEventKind::Note { node, note } => Some(format!("{node}: {}", safe(note))),
         ClusterEventKind::ShuttingDown { node } => Some(format!("{node}: it is shutting down on request")),
+        ClusterEventKind::RunEnded { node, end } => {
+            Some(format!("the journal of {node} shows that it {}", end.words()))
+        }
         ClusterEventKind::Finding { text, .. } => Some(safe(text)),
         ClusterEventKind::Polled { node, change } => {
             Some(format!("{node} {} (seen between two polls)", safe(&change.to_string())))

@@ -33,6 +33,7 @@ pub(crate) fn describe(
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::RunEnded { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::LeaderGone { .. }
         | ClusterEventKind::LostElection { .. }

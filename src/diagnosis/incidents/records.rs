@@ -2,10 +2,13 @@
 
 use crate::model::kind::{Kind, Trait};
 use crate::model::{
-    Bound, ClusterEvent, ClusterEventKind, ClusterView, Ending, FaultKind, Hosting, Incident, RunState,
+    Bound, ClusterEvent, ClusterEventKind, ClusterView, Ending, FaultKind, Hosting, Incident, RunEnd, RunState,
 };
 use crate::raft::NodeId;
-use crate::util::time::ClusterTime;
+use crate::util::time::{ClusterDuration, ClusterTime};
+
+/// A journal that is read later than this after an absence may tell of another restart.
+const JOURNAL_DELAY_MAX: ClusterDuration = ClusterDuration::from_secs(15);
 
 /// Whether views show an incident at once and for certain, so that its record needs no event. That is
 /// so in a trace, and for the processes that the console has started.
@@ -28,7 +31,10 @@ pub(in crate::diagnosis) struct Records {
 
 impl Records {
     pub(in crate::diagnosis) fn record_event(&mut self, event: &ClusterEvent) {
-        if matches!(event.kind, ClusterEventKind::RunState { .. } | ClusterEventKind::Finding { .. }) {
+        if matches!(
+            event.kind,
+            ClusterEventKind::RunState { .. } | ClusterEventKind::Finding { .. } | ClusterEventKind::RunEnded { .. }
+        ) {
             self.events.push(event.clone());
         }
     }
@@ -48,6 +54,13 @@ impl Records {
                     missing.extend(change_run_state(view, *node, run_state, event, all));
                 }
                 _ => add_finding(view, event, all),
+            }
+        }
+
+        // The event that ends a short incident may also be the one that opens its record.
+        for event in &events {
+            if let ClusterEventKind::RunEnded { node, end } = event.kind {
+                add_run_end(node, end, event.at, all);
             }
         }
         self.add_present(view, &events, all);
@@ -120,6 +133,14 @@ fn change_run_state(
     ending
 }
 
+/// Notes how a run ended in the record of the absence that followed it.
+fn add_run_end(node: NodeId, end: RunEnd, read_at: ClusterTime, all: &mut [Incident]) {
+    let Some(absence) = all.iter_mut().rfind(|it| it.is_run_state() && it.members == [node]) else { return };
+    if absence.ended.is_none_or(|ended| read_at < ended + JOURNAL_DELAY_MAX) {
+        absence.run_end = Some(end);
+    }
+}
+
 fn add_finding(view: &ClusterView, event: &ClusterEvent, all: &mut Vec<Incident>) {
     let ClusterEventKind::Finding { node, kind, text, ending } = &event.kind else { return };
     let Some(kind) = Kind::named(kind) else { return };
@@ -139,7 +160,7 @@ fn add_finding(view: &ClusterView, event: &ClusterEvent, all: &mut Vec<Incident>
     incident.bound = ending.bound;
     incident.is_restart = ending.is_restart;
     if let Some(known) = known {
-        *known = Incident { text: std::mem::take(&mut known.text), ..incident };
+        *known = Incident { text: std::mem::take(&mut known.text), run_end: known.run_end, ..incident };
     } else {
         let text = node.map_or(incident.text, |node| format!("{node} {}", kind.name()));
         all.push(Incident { text, ..incident });

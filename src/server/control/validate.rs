@@ -157,6 +157,7 @@ fn event_kind(what: &mut ClusterEventKind) {
         }
         ClusterEventKind::Polled { change: PolledChange::Elected { .. } | PolledChange::Follows { .. }, .. }
         | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::RunEnded { .. }
         | ClusterEventKind::Dropped { .. }
         | ClusterEventKind::Outage(_)
         | ClusterEventKind::LostElection { .. } => {}

@@ -3,7 +3,7 @@
 //!
 //! A node without a journal causes no error. Its past is shown as unknown.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,6 +38,8 @@ pub(super) struct Journals {
     requested: BTreeMap<NodeId, Option<Instant>>,
     /// The run in which each remote node was last seen. Its journal tells why it has started a new one.
     epochs: BTreeMap<NodeId, crate::raft::Epoch>,
+    /// The nodes that have restarted since their journals were last read.
+    restarted: BTreeSet<NodeId>,
     /// The number of unanswered journal requests.
     in_flight: usize,
     /// The notable events that were emitted just after the session started.
@@ -70,6 +72,7 @@ impl Hub {
                 && let Some(epoch) = epoch
                 && self.journals.epochs.insert(node, epoch).is_some_and(|before| before != epoch)
             {
+                self.journals.restarted.insert(node);
                 self.journals.requested.insert(node, Some(now));
             }
         }
@@ -152,6 +155,11 @@ impl Hub {
             Ok(ControlReply::Journal(part)) => {
                 for (at, kind) in self.missed_events(&part) {
                     self.emit_at(at, kind);
+                }
+                if self.journals.restarted.remove(&node)
+                    && let Some(end) = part.end_of_previous_run()
+                {
+                    self.emit_at(self.clock.cluster_now().0, ClusterEventKind::RunEnded { node, end });
                 }
                 // Estimate the local time at which the node read its own clock. It did so between
                 // `requested` and now. If the node's reading falls in that range, assume

@@ -173,6 +173,7 @@ fn on_event(state: &mut State, cluster_event: &ClusterEvent) {
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::RunEnded { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Finding { .. }
         | ClusterEventKind::Faults { .. }
@@ -213,6 +214,7 @@ fn event_line(
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::RunEnded { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Finding { .. }
         | ClusterEventKind::Applied { .. }
@@ -247,6 +249,7 @@ fn node(what: &ClusterEventKind) -> Option<NodeId> {
         | ClusterEventKind::RunState { node, .. }
         | ClusterEventKind::Note { node, .. }
         | ClusterEventKind::ShuttingDown { node }
+        | ClusterEventKind::RunEnded { node, .. }
         | ClusterEventKind::Polled { node, .. }
         | ClusterEventKind::Applied { node, .. } => Some(*node),
         ClusterEventKind::Dropped { to, .. } => Some(*to),
@@ -274,6 +277,7 @@ fn routine(cluster_event: &ClusterEvent) -> Option<Routine> {
         | ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::RunEnded { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Finding { .. }
         | ClusterEventKind::Faults { .. }
@@ -298,6 +302,7 @@ fn tone(cluster_event: &ClusterEvent) -> Tone {
         ClusterEventKind::RunState { .. }
         | ClusterEventKind::Note { .. }
         | ClusterEventKind::ShuttingDown { .. }
+        | ClusterEventKind::RunEnded { .. }
         | ClusterEventKind::Polled { .. }
         | ClusterEventKind::Applied { .. }
         | ClusterEventKind::Faults { .. }

@@ -5,15 +5,16 @@ use std::time::Duration;
 
 use raft_tui::engine::native::{self, Spec};
 use raft_tui::engine::{AttachSpec, attach};
-use raft_tui::model::{Access, Bound, Bounds, ClusterView, Limits};
+use raft_tui::model::{Access, Bound, Bounds, ClusterView, Limits, RunEnd};
 use raft_tui::server::control::tokens::Tokens;
 use raft_tui::transport::net::Tcp;
 
-use crate::support::command::finish;
-use crate::support::nodes::{FAILOVER, Nodes};
+use crate::support::command::{ChildGuard, clean_command, finish};
+use crate::support::nodes::{FAILOVER, Nodes, PROGRAM};
 use crate::support::replayed::Witness;
 use crate::support::session::TestSession;
 use crate::support::sweep::sweep;
+use crate::support::wait::eventually;
 
 #[tokio::test(start_paused = true)]
 async fn replay_of_a_simulated_cluster_equals_its_session() {
@@ -77,6 +78,8 @@ async fn replay_of_an_attached_cluster_equals_its_session() {
     let has_restarted =
         |view: &ClusterView| view.history.incidents.iter().any(|it| it.is_restart && it.bound != Bound::AtLeast);
     cluster.until("the restart ends the incident", has_restarted).await;
+    let names_kill = |view: &ClusterView| view.history.incidents.iter().any(|it| it.run_end == Some(RunEnd::Kill));
+    cluster.until("the journal shows the kill", names_kill).await;
     let has_recovered = |view: &ClusterView| {
         raft_tui::diagnosis::verdict(view).is_healthy()
             && view.history.interruptions.iter().all(|it| it.ended.is_some())
@@ -84,4 +87,35 @@ async fn replay_of_an_attached_cluster_equals_its_session() {
     cluster.until("the outage is over", has_recovered).await;
 
     witness.finish().await.check_replay(usize::MAX).unwrap_or_else(|error| panic!("{error}"));
+}
+
+#[test]
+#[ignore = "starts a real cluster"]
+fn watch_and_its_export_tell_a_shutdown_from_a_kill() {
+    let mut nodes = Nodes::start(3, &[]);
+    nodes.console().request_ok("wait healthy 3");
+    let [log, recordings] = ["watch.log", "recordings"].map(|name| nodes.path(name));
+    let mut watch = nodes.command("watch");
+    watch.arg("--record").arg(&recordings).stdout(std::fs::File::create(&log).unwrap());
+    let mut watch = ChildGuard(watch.spawn().unwrap());
+    let has_printed = |text: &str| {
+        let printed = || std::fs::read_to_string(&log).unwrap();
+        eventually!(printed().contains(text), "no `{text}` in {}", printed());
+    };
+    has_printed("3 of 3 nodes up");
+
+    nodes.terminate(1);
+    has_printed("Z n1 is unreachable");
+    nodes.restart(1);
+    has_printed("the journal of n1 shows that it was shut down on request");
+
+    nodes.kill(2);
+    has_printed("Z n2 is unreachable");
+    nodes.restart(2);
+    has_printed("the journal of n2 shows that it was killed or lost power");
+
+    let exported = || finish(clean_command(PROGRAM).arg("export").arg(&recordings).args(["--md", "-"]));
+    let rows = ["| n1 was shut down on request, then restarted |", "| n2 was killed or lost power, then restarted |"];
+    eventually!(exported().contains_all(&rows), "{:?}", exported());
+    assert!(watch.0.try_wait().unwrap().is_none());
 }

@@ -570,7 +570,8 @@ const fn node_of(what: &ClusterEventKind) -> Option<NodeId> {
         ClusterEventKind::Node { node, .. }
         | ClusterEventKind::RunState { node, .. }
         | ClusterEventKind::Note { node, .. }
-        | ClusterEventKind::ShuttingDown { node } => Some(*node),
+        | ClusterEventKind::ShuttingDown { node }
+        | ClusterEventKind::RunEnded { node, .. } => Some(*node),
         _ => None,
     }
 }
