@@ -32,13 +32,13 @@ use crate::util::time::ClusterDuration;
 
 /// The examples at the end of `--help`.
 pub(crate) const EXAMPLE: &str = "Examples:
-  raft-tui forecast crash m2 && ssh m2 systemctl restart etcd
-  raft-tui forecast crash leader -o json | jq .answer
+  raft-tui forecast crash leader
+  raft-tui forecast crash n2 -o json | jq .answer
   raft-tui forecast partition 1,2/3,4,5
 
 The cluster is not changed. docs/guide/maintenance.md restarts a whole cluster.
-Exit codes: 0 writes continue, at worst after an election; 1 they would stop, or the
-operation would be refused; 7 that is unknown; 5 no member was reached;
+Exit codes: 0 writes continue, at worst after an election; 1 they would stop, or
+the operation would be refused; 7 that is unknown; 5 no member was reached;
 64 unknown operation or member.";
 
 const VIEW_INTERVAL: Duration = Duration::from_millis(50);
