@@ -161,11 +161,11 @@ fn no_and_unknown_have_different_exit_codes() {
     nodes.kill(1);
     nodes.kill(2);
     eventually!(shell.run("raft-tui status -o json").json()["cluster"]["leader"].is_null(), "n3 still leads");
-    for command in noes.into_iter().chain(["read LIST --all", "ctl read lock", "forecast step-down", "snapshot save -"])
-    {
+    for command in noes.into_iter().chain(["read LIST --all", "ctl read lock", "snapshot save -"]) {
         shell.expect(&format!("raft-tui {command} --timeout 1s"), 5, &[]);
     }
     shell.expect("raft-tui ctl wait leader timeout 1s", 1, &[]);
+    shell.expect("raft-tui forecast step-down --timeout 1m", 1, &["no: there is no leader"]);
     shell.expect(
         &format!("raft-tui client --timeout 1s <<< '{swap}'"),
         1,
