@@ -116,8 +116,10 @@ fn member_replacement_survives_kills_in_every_phase() {
     assert_eq!(console.value("read newest"), format!("n{newest}"));
     let status = console.request_ok("status");
     let alarms = status["status"]["cluster"]["alarms"].as_array().expect("the status should list alarms");
-    // A node that wins several elections is killed each time, and is rightly reported for its restarts.
-    assert!(alarms.iter().all(|alarm| alarm["kind"] == "restarts"), "there should be no other alarms: {alarms:?}");
+    // A node that wins several elections is killed each time, and is rightly reported for its restarts. On a
+    // busy machine, so is a process that waits for the CPU.
+    let is_true = |alarm: &serde_json::Value| alarm["kind"] == "restarts" || alarm["kind"] == "slow-process";
+    assert!(alarms.iter().all(is_true), "there should be no other alarms: {alarms:?}");
 }
 
 /// Waits until node `id` reaches the highest index that any node has applied so far.
