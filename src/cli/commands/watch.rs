@@ -1,5 +1,5 @@
-//! `raft-tui watch` prints cluster events, and a status line whenever the cluster's health changes.
-//! For people it prints the milestones that the dashboard lists, and in JSON every event.
+//! `raft-tui watch` prints the state of a cluster, and then its events. People get the milestones that the
+//! dashboard lists. JSON has every event, and the state again whenever the cluster's health changes.
 //!
 //! If the output is read too slowly, events are dropped and replaced by their count.
 
@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use clap::Args;
 use serde::Serialize;
-use tokio::time::Instant;
 
 use super::{Endpoints, Output, OutputArguments, ShutdownSignal, time};
 use crate::cli::Exit;
@@ -34,9 +33,6 @@ pub(crate) const EXAMPLE: &str = "Examples:
   raft-tui watch 10.0.0.1:7101
   raft-tui watch --record recordings --record-limit 200MiB
   raft-tui watch -o jsonl --for 10s | jq 'select(.e == \"status\")'";
-
-/// An election passes through several states, of which people need to read none.
-const STATUS_PATIENCE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug, Default, Args)]
 pub struct WatchArguments {
@@ -94,8 +90,7 @@ pub(crate) async fn run(
     if !is_reached(&first) && arguments.record.is_none() {
         return Err(UnreachableError::timed_out(&first).into());
     }
-    let patience = if form == LineFormat::Json { Duration::ZERO } else { STATUS_PATIENCE };
-    let mut status = StatusLines { patience, printed: standing(form, &first), pending: None };
+    let mut printed = standing(&first);
     writeln!(out, "{}", status_line(form, &first))?;
     out.flush()?;
     let mut printer = EventPrinter { form, last_number: 0 };
@@ -113,42 +108,19 @@ pub(crate) async fn run(
                 }
                 out.flush()?;
             }
-            changed = view.changed() => {
+            changed = view.changed(), if form == LineFormat::Json => {
                 if changed.is_err() {
                     return Err(UnreachableError("lost the connection to the cluster".into()).into());
                 }
                 let seen = view.borrow_and_update().clone();
-                if status.is_due(standing(form, &seen)) {
+                let current = standing(&seen);
+                if current != printed {
+                    printed = current;
                     writeln!(out, "{}", status_line(form, &seen))?;
                     out.flush()?;
                 }
             }
         }
-    }
-}
-
-/// Decides when to print a status line.
-struct StatusLines {
-    /// How long a new state must last first.
-    patience: Duration,
-    printed: Vec<String>,
-    /// A state that differs from the printed one, and since when it stands.
-    pending: Option<(Vec<String>, Instant)>,
-}
-
-impl StatusLines {
-    fn is_due(&mut self, standing: Vec<String>) -> bool {
-        let pending = self.pending.take();
-        if standing == self.printed {
-            return false;
-        }
-        let since = pending.filter(|(before, _)| *before == standing).map_or_else(Instant::now, |(_, since)| since);
-        if since.elapsed() < self.patience {
-            self.pending = Some((standing, since));
-            return false;
-        }
-        self.printed = standing;
-        true
     }
 }
 
@@ -187,15 +159,11 @@ impl EventPrinter {
 
 /// Summarizes the cluster's state. A new status line is printed whenever this summary changes, so
 /// it excludes counters that rise constantly.
-fn standing(form: LineFormat, view: &ClusterView) -> Vec<String> {
+fn standing(view: &ClusterView) -> Vec<String> {
     let mut standing = vec![diagnosis::stable_summary(view)];
-    // Only JSON status lines list run states, faults and alarms. In text output, a change in them
-    // must not trigger a new line.
-    if form == LineFormat::Json {
-        standing.extend(view.nodes.iter().map(|node| format!("{} {}", node.id, node.run_state.name())));
-        standing.extend(view.faults.iter().map(|fault| fault.text.clone()));
-        standing.extend(view.alarms.iter().map(|alarm| alarm.text.clone()));
-    }
+    standing.extend(view.nodes.iter().map(|node| format!("{} {}", node.id, node.run_state.name())));
+    standing.extend(view.faults.iter().map(|fault| fault.text.clone()));
+    standing.extend(view.alarms.iter().map(|alarm| alarm.text.clone()));
     standing
 }
 

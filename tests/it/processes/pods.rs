@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use super::routes::{Watch, expect, wait_for_status};
+use super::routes::{Watch, expect, wait_for_status, wait_until_up};
 use crate::support::proxy::install_kubectl;
 use crate::support::three_nodes::Cluster;
 
@@ -81,7 +81,7 @@ fn member_without_a_pod_is_down_unless_kubectl_fails() {
     expect(dir, "why", 0, "n2 at 127.9.0.2:7101: no pod in lab");
     expect(dir, "status", 0, "stalled");
     let _watch = Watch::start(dir);
-    wait_for_status(dir, "stalled");
+    wait_for_status(dir, r#""verdict":"stalled""#);
     fs::remove_file(dir.join("pods")).expect("the file should be removed");
     wait_for_status(dir, "kubectl get pods failed");
 }
@@ -110,15 +110,15 @@ fn watch_follows_a_pod_to_its_new_address() {
     let mut cluster = start();
     let dir = &cluster.root.path().to_owned();
     let _watch = Watch::start(dir);
-    wait_for_status(dir, "3 of 3");
+    wait_until_up(dir, 3);
     stop(&mut cluster, 3);
-    wait_for_status(dir, "2 of 3");
+    wait_until_up(dir, 2);
     list(&cluster, &[pod(1, 1), pod(2, 2), pod(3, 13)]);
     start_at(&mut cluster, 3, 13);
-    wait_for_status(dir, "3 of 3");
+    wait_until_up(dir, 3);
     // With n1 gone too, a majority is in sight only if the console reaches the new pod itself.
     stop(&mut cluster, 1);
-    wait_for_status(dir, "2 of 3");
+    wait_until_up(dir, 2);
     let log = fs::read_to_string(dir.join("watch")).expect("the file should exist");
     assert!(!log.contains("route"), "{log}");
 }

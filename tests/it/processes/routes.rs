@@ -53,7 +53,8 @@ impl Watch {
 
     fn start_as(dir: &Path, line: &str) -> Self {
         let log = fs::File::create(dir.join("watch")).expect("the file should be created");
-        Self(console(dir, line).stdout(log).stderr(Stdio::null()).spawn().expect("the program should start"))
+        let mut watch = console(dir, &format!("{line} -o jsonl"));
+        Self(watch.stdout(log).stderr(Stdio::null()).spawn().expect("the program should start"))
     }
 }
 
@@ -64,10 +65,16 @@ impl Drop for Watch {
     }
 }
 
+pub(super) fn wait_until_up(dir: &Path, up: u64) {
+    wait_for_status(dir, r#""members":3,"#);
+    wait_for_status(dir, &format!(r#""up":{up},"#));
+}
+
 pub(super) fn wait_for_status(dir: &Path, text: &str) {
     retry(|| {
         let log = fs::read_to_string(dir.join("watch")).unwrap_or_default();
-        let has_text = log.lines().rfind(|line| line.starts_with('=')).is_some_and(|line| line.contains(text));
+        let status = log.lines().rfind(|line| line.contains(r#""e":"status""#));
+        let has_text = status.is_some_and(|line| line.contains(text));
         has_text.then_some(()).ok_or(log)
     });
 }
@@ -96,7 +103,7 @@ fn proxy_shows_dead_members_and_its_own_failure_is_unknown() {
         .env("RAFT_TUI_PROXY", format!("http://{address}"));
     assert!(command.output().is_ok_and(|output| output.status.success()));
     let _watch = Watch::start(dir);
-    wait_for_status(dir, "3 of 3");
+    wait_until_up(dir, 3);
     expect(dir, "ctl wait healthy 3", 0, "healthy");
     expect(dir, "forecast crash n2", 0, "yes: ");
     cluster.terminate(3);
@@ -204,7 +211,7 @@ fn failed_port_forward_is_restarted_and_ends_with_a_killed_console() {
         clean_command("cat").arg(dir.join("alive")).stdout(Stdio::null()).spawn().expect("cat should start");
     expect(dir, &format!("context set lab --endpoints :{} --kube lab/app=db", cluster.control(1)), 0, "saved");
     let watch = Watch::start(dir);
-    wait_for_status(dir, "3 of 3");
+    wait_until_up(dir, 3);
     drop(watch);
     until("every kubectl to close the pipe", || reader.try_wait().ok().flatten());
 }
@@ -299,7 +306,7 @@ fn open_route_does_not_follow_a_changed_kubeconfig() {
     );
     let line = format!("watch --endpoints :{} --kube lab/app=db", cluster.control(1));
     let _watch = Watch::start_as(dir, &line);
-    wait_for_status(dir, "3 of 3");
+    wait_until_up(dir, 3);
     cluster.terminate(3);
     write_kubeconfig(dir, "prod", "https://staging.test");
     take_calls(dir);
