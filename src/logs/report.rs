@@ -208,9 +208,10 @@ impl Report {
             let is_covered = noise.covers(&group, since) && !timelines.misses_a_peer(cluster, &group);
             complaints.push(Complaint::new(cluster, group, is_covered));
         }
-        if cluster.resets.is_empty()
-            && !periods.iter().filter_map(|period| period.elected_at).is_sorted_by_key(|time| time.0)
-        {
+
+        // Only the winner's own line dates a term. Another member may hear of it much later.
+        let victories = leaderships.iter().filter(|it| it.term.is_some() && it.first.is(Kind::Leader));
+        if cluster.resets.is_empty() && !victories.is_sorted_by_key(|it| it.first.at()) {
             warnings.push("a later term has an earlier time: the clocks disagree, or the cluster was rebuilt".into());
         }
         let member = |id: Id| Member {

@@ -342,3 +342,53 @@ fn end_of_summer_time_moves_no_line_of_systemd() {
     assert_eq!(downtime(0, 0), [NOW + 3_000 * SECOND]);
     assert_eq!(downtime(2, 1), downtime(0, 0));
 }
+
+fn etcd_line(seconds: i64, level: &str, text: &str) -> String {
+    let at = utc_micros(NOW + seconds * SECOND);
+    format!(r#"{{"level":"{level}","ts":"{at}","caller":"etcdmain/etcd.go:73","msg":"{text}"}}"#) + "\n"
+}
+
+#[test]
+fn error_of_a_later_launch_does_not_end_a_leadership() {
+    let end_of_leadership = |is_launched_again: bool| {
+        let mut log = etcd_line(0, "info", "1111222233334444 became leader at term 2");
+        if is_launched_again {
+            log += &etcd_line(25, "info", "Running: ");
+        }
+        log += &etcd_line(28, "fatal", "the moon is full");
+        let other = etcd_line(30, "info", "5555666677778888 lost leader 1111222233334444 at term 3")
+            + &etcd_line(31, "info", "5555666677778888 became leader at term 3");
+        let report = analyze(&[log, other]);
+        report.leaderships[0].end.as_ref().map(|end| end.text.clone()).unwrap()
+    };
+    let text = end_of_leadership(true);
+    assert!(!text.contains("fatal error"), "{text}");
+    let text = end_of_leadership(false);
+    assert!(text.contains("fatal error"), "{text}");
+}
+
+#[test]
+fn vault_that_has_logged_its_unsealing_is_not_told_to_unseal() {
+    let start = "==> Vault server started!\n".to_owned() + &line(100, "INFO", "core: security barrier initialized");
+    let sealed = leading() + "==> Vault shutdown triggered\n" + &line(90, "INFO", "core: marked as sealed") + &start;
+    let report = analyze(std::slice::from_ref(&sealed)).to_string();
+    assert!(report.contains("unseal it"), "{report}");
+
+    let report = analyze(&[sealed + &line(110, "INFO", "core: vault is unsealed")]).to_string();
+    assert!(!report.contains("unseal it") && !report.contains("no return"), "{report}");
+}
+
+#[test]
+fn only_victories_show_that_a_later_term_has_an_earlier_time() {
+    let [one, two, three] = ["1111222233334444", "5555666677778888", "9999aaaabbbbcccc"];
+    let has_warning = |about_term_2: &str| {
+        let report = analyze(&[
+            etcd_line(0, "info", &format!("{two} cast MsgVote for {one} [logterm: 1, index: 3] at term 2"))
+                + &etcd_line(10, "info", &format!("{two} became leader at term 3")),
+            etcd_line(20, "info", about_term_2),
+        ]);
+        report.warnings.iter().any(|warning| warning.contains("a later term has an earlier time"))
+    };
+    assert!(has_warning(&format!("{one} became leader at term 2")));
+    assert!(!has_warning(&format!("raft.node: {three} elected leader {one} at term 2")));
+}
