@@ -11,13 +11,13 @@ use crate::engine::{AttachSpec, attach};
 use crate::machine::kv::KvStore;
 use crate::model::journal::JournalPart;
 use crate::model::narrate::describe_event;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, RunState};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, RunEnd, RunState};
 use crate::raft::{Cause, Configuration, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};
 use crate::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal, read_recent};
 use crate::server::control::port::EventBus;
 use crate::support::session::TestSession;
 use crate::transport::net::Tcp;
-use crate::util::time::ClusterTime;
+use crate::util::time::{ClusterTime, RealTime};
 
 const N1: NodeId = NodeId(1);
 
@@ -68,6 +68,35 @@ fn journal_survives_restart_and_records_unclean_shutdown() {
     let sudden: Vec<_> = (0..).zip(&all).filter(|(_, text)| text.contains("stopped unexpectedly")).collect();
     assert_eq!(sudden.len(), 1, "only the second run was killed: {all:#?}");
     assert_eq!(sudden[0].0, 5, "the crash should be recorded at the next start: {all:#?}");
+}
+
+#[test]
+fn journal_tells_how_the_previous_run_ended_whatever_came_before() {
+    let stopped = |run_state| ClusterEventKind::RunState { node: N1, run_state };
+    let endings = [
+        (Some(ended()), Some(RunEnd::Shutdown)),
+        (
+            Some(stopped(RunState::Halted { reason: "the disk failed".to_owned().into(), cause: None })),
+            Some(RunEnd::Halt),
+        ),
+        (Some(stopped(RunState::Crashed { at: RealTime::ZERO })), None),
+        (None, Some(RunEnd::Kill)),
+    ];
+    for (earlier, _) in &endings {
+        for (previous, expected) in &endings {
+            let dir = tempfile::tempdir().expect("a temporary directory should be created");
+            for (epoch, last) in [(1, earlier), (2, previous)] {
+                let journal = Journal::open(N1, dir.path()).expect("the journal should be accessible");
+                journal.record(ClusterTime::ZERO, started(epoch), false);
+                if let Some(last) = last {
+                    journal.record(ClusterTime::from_micros(1), last.clone(), true);
+                }
+                journal.close();
+            }
+            run(dir.path(), [started(3)], false);
+            assert_eq!(read_recent(dir.path()).end_of_previous_run(), *expected, "{earlier:?}, then {previous:?}");
+        }
+    }
 }
 
 /// A journal line in format version 1, which must stay readable.
