@@ -45,7 +45,7 @@ use contexts::{AccessArg, ClusterContext, ContextsFile, TargetError};
 use engine_args::EngineArgs;
 
 /// If this variable is set, no readings are kept between runs.
-const NO_PAST_VARIABLE: &str = "RAFT_TUI_NO_PAST";
+pub(crate) const NO_PAST_VARIABLE: &str = "RAFT_TUI_NO_PAST";
 
 /// How to connect to a cluster.
 #[derive(Clone, Debug, Default, Args)]

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use super::document::{Document, ListItem, Span, escape_html, plain, prose, spans};
 use super::measured::Measured;
-use super::{DrillReport, ForecastResult, StepReport, SuiteReport, chart, text};
+use super::{DrillReport, StepReport, SuiteReport, chart, text};
 use crate::drill::verify::watch::{ConditionResult, ConditionStatus};
 use crate::model::OutagePhases;
 use crate::util::units::{duration, grouped, or_dash};
@@ -87,15 +87,6 @@ fn step(page: &mut Document, step: &StepReport, report: &DrillReport) {
         items.push(ListItem::checked(status, spans![label, ": ", prose(&proof.evidence)]));
     }
     items.extend(conditions(&step.expect).chain(conditions(&step.after)));
-    for forecast in &step.forecasts {
-        let status = match forecast.result {
-            ForecastResult::Right => ConditionStatus::Held,
-            ForecastResult::Wrong => ConditionStatus::Failed,
-            ForecastResult::Undecided => ConditionStatus::Unknown,
-        };
-        let actual = Span::Muted(spans![prose(&forecast.actual)]);
-        items.push(ListItem::checked(status, spans!["Forecast: ", prose(&forecast.expected), ". Result: ", actual]));
-    }
     items.extend(text::observations(step, report));
 
     let mut body = Document::default();

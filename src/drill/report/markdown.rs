@@ -17,12 +17,6 @@ fn conditions(page: &mut Document, title: &'static str, results: &[ConditionResu
 
 fn step(page: &mut Document, number: usize, step: &StepReport, report: &DrillReport) {
     let mut items = vec![[spans!["Fault: "], text::faults(step)].concat()];
-    for forecast in &step.forecasts {
-        let result = Span::Strong(spans![forecast.result.name()]);
-        let expected = plain(&forecast.expected);
-        let actual = plain(&forecast.actual);
-        items.push(spans!["Forecast for ", code(&forecast.fault), ": ", expected, ". ", result, ": ", actual]);
-    }
     if let Some(proof) = &step.proof {
         let label = if proof.verified { "Proved" } else { text::NOT_VERIFIED };
         items.push(spans![label, ": ", plain(&proof.evidence)]);

@@ -316,16 +316,6 @@ pub(crate) enum ForecastResult {
     Undecided,
 }
 
-impl ForecastResult {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::Right => "right",
-            Self::Wrong => "wrong",
-            Self::Undecided => "undecided",
-        }
-    }
-}
-
 /// How many forecasts of a drill came true.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct ForecastScore {

@@ -229,10 +229,6 @@ fn conditions(results: &[ConditionResult]) -> impl Iterator<Item = ListItem> {
 
 fn step(page: &mut Document, step: &StepReport, report: &DrillReport) {
     let mut items = Vec::new();
-    for forecast in &step.forecasts {
-        items.push(ListItem::labeled("forecast", &format!("{}: {}", forecast.result.name(), forecast.expected)));
-        items.push(ListItem::labeled("", &forecast.actual));
-    }
     if let Some(proof) = &step.proof {
         items.push(ListItem::labeled(if proof.verified { "proved" } else { "UNPROVED" }, &proof.evidence));
     }

@@ -7,8 +7,6 @@
   probe shop: 9 of 10 runs succeeded (90%); longest failure: 1.0s; slowest success: 20ms
   cluster: demo (context staging), 3 raft-tui nodes, in-process
   kill &lt;whoever&gt; leads (crash n1, 5s)
-    forecast right: another node takes over
-             n2 took over
     proved   n1 was down
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
@@ -29,8 +27,6 @@
   probe shop: 9 of 10 runs succeeded (90%); longest failure: 1.0s; slowest success: 20ms
   cluster: demo (context staging), 3 raft-tui nodes, in-process
   kill &lt;whoever&gt; leads (crash n1, 5s)
-    forecast right: another node takes over
-             n2 took over
     proved   n1 was down
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
@@ -50,8 +46,6 @@
   probe shop: 9 of 10 runs succeeded (90%); longest failure: 1.0s; slowest success: 20ms
   cluster: demo (context staging), 3 raft-tui nodes, in-process
   kill &lt;whoever&gt; leads (crash n1, 5s)
-    forecast right: another node takes over
-             n2 took over
     proved   n1 was down
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
@@ -73,8 +67,6 @@
   probe shop: 9 of 10 runs succeeded (90%); longest failure: 1.0s; slowest success: 20ms
   cluster: demo (context staging), 3 raft-tui nodes, in-process
   kill &lt;whoever&gt; leads (crash n1, 5s)
-    forecast right: another node takes over
-             n2 took over
     proved   n1 was down
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms
@@ -96,8 +88,6 @@
   probe shop: 9 of 10 runs succeeded (90%); longest failure: 1.0s; slowest success: 20ms
   cluster: demo (context staging), 3 raft-tui nodes, in-process
   kill &lt;whoever&gt; leads (crash n1, 5s)
-    forecast right: another node takes over
-             n2 took over
     proved   n1 was down
     FAILED   leaders == 1 within 2s: 0 after 2.1s
     ok       in_sync == all: 3 after 800ms

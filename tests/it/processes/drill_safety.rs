@@ -202,6 +202,25 @@ fn drill_is_inconclusive_if_alert_command_cannot_run_or_never_clears() {
 }
 
 #[test]
+#[ignore = "real time"]
+fn check_in_an_alert_does_not_remember_the_faults_of_the_drill() {
+    let staging = Staging::start();
+    let state = staging.0.path("state");
+    let remembers = |line: &str| {
+        let output = finish(staging.command(line).env_remove("RAFT_TUI_NO_PAST").env("XDG_STATE_HOME", &state));
+        assert!(output.code <= 1, "{line}: {}", output.text);
+        state.join("alert/raft-tui").exists()
+    };
+    let check = r#"XDG_STATE_HOME=$XDG_STATE_HOME/alert "$PROGRAM" check"#;
+    let alert = format!("{STEP}[alert]\nrun = '{check}; ! \"$PROGRAM\" status | grep isolate'\nwithin = '10s'");
+    assert!(!remembers(staging.drill(&alert)));
+
+    // Outside a drill, it does keep its readings.
+    remembers("check --context staging");
+    assert!(state.join("raft-tui").exists());
+}
+
+#[test]
 #[ignore = "slow"]
 fn reports_sanitize_drill_text_and_are_readable_in_ci() {
     let directory = tempfile::tempdir().expect("the temp dir should be created");

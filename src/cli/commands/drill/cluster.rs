@@ -7,10 +7,9 @@ use anyhow::Context as _;
 
 use super::{RunArguments, SNAPSHOT_ENTRIES, hooks};
 use crate::cli::commands::{self, SessionOptions};
-use crate::cli::connect::ClusterTarget;
 use crate::cli::connect::contexts::{AccessArg, ClusterContext};
 use crate::cli::connect::engine_args::parse_endpoints;
-use crate::cli::connect::route;
+use crate::cli::connect::{ClusterTarget, NO_PAST_VARIABLE, route};
 use crate::cli::errors::NotAllowed;
 use crate::drill::command::CommandEnvironment;
 use crate::drill::{Drill, DrillSettings, needed_access};
@@ -169,6 +168,8 @@ fn variables(cluster: &ClusterContext, context: Option<String>, is_attached: boo
         ("RAFT_TUI_CONTEXT", context),
         ("RAFT_TUI_TOKEN_FILE", path(&cluster.token_file)),
         ("RAFT_TUI_TLS_CA", path(&cluster.tls_ca)),
+        // Otherwise `check` would remember the drill's crashes, and report a member that keeps restarting.
+        (NO_PAST_VARIABLE, Some("1".to_owned())),
     ];
     all.extend(route::variables(cluster));
     if let Ok(Some((scheme, addresses))) = parse_endpoints(&route::endpoints(cluster))
