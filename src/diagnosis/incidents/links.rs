@@ -37,6 +37,11 @@ impl Evidence<'_> {
         peers.filter(|peer| !self.are_connected(node, *peer)).map(|peer| Pair::of(node, peer)).collect()
     }
 
+    /// Whether the members at both ends of a link are there, so that the link itself must be at fault.
+    pub(super) fn has_both_ends(&self, link: Pair) -> bool {
+        [link.low, link.high].into_iter().all(|id| self.view.node(id).is_some_and(|node| !self.is_absent(node)))
+    }
+
     pub(super) fn recovery_of(&self, links: &BTreeSet<Pair>) -> Recovery {
         let mut has_working = false;
         let mut has_absent_end = false;

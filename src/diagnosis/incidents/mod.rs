@@ -125,7 +125,11 @@ impl IncidentTracker {
         for other in self.open.values().filter(|other| other.is_logged && other.sign.key != sign.key) {
             sign.links.retain(|link| !other.sign.links.contains(link));
         }
-        sign.links.contains(&link) || self.open.get(&sign.key).is_some_and(|own| own.is_logged)
+
+        // A member that had one dead link has now lost its others too.
+        let has_lost_more = sign.kind == Kind::Isolated && sign.links.iter().any(|link| evidence.has_both_ends(*link));
+        let is_recorded = self.open.get(&sign.key).is_some_and(|own| own.is_logged);
+        sign.links.contains(&link) || has_lost_more || is_recorded
     }
 
     fn sign_of_member(&mut self, evidence: &Evidence<'_>, node: &NodeView) -> Option<Sign> {
