@@ -211,12 +211,12 @@ fn check_in_an_alert_does_not_remember_the_faults_of_the_drill() {
         assert!(output.code <= 1, "{line}: {}", output.text);
         state.join("alert/raft-tui").exists()
     };
-    let check = r#"XDG_STATE_HOME=$XDG_STATE_HOME/alert "$PROGRAM" check"#;
+    let check = r#"XDG_STATE_HOME=$XDG_STATE_HOME/alert "$PROGRAM" check --expect 3"#;
     let alert = format!("{STEP}[alert]\nrun = '{check}; ! \"$PROGRAM\" status | grep isolate'\nwithin = '10s'");
     assert!(!remembers(staging.drill(&alert)));
 
     // Outside a drill, it does keep its readings.
-    remembers("check --context staging");
+    remembers("check --expect 3 --context staging");
     assert!(state.join("raft-tui").exists());
 }
 
