@@ -81,9 +81,6 @@ fn run_script(members: &[&Member], script: &str) {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
 }
 
-/// These writes are enough for fjall to write a table.
-const WRITES_AFTER_SNAPSHOT: usize = 360;
-
 fn members(root: &Path) -> Vec<Member> {
     three_members(root, &[]).into_values().map(|member| Member { cluster: Some("5e"), ..member }).collect()
 }
@@ -94,8 +91,7 @@ fn single_node(root: &Path, ledger: &mut Ledger) -> Member {
     member.peers.retain(|id, _| *id == 1);
     write_until_snapshot(&[&member], ledger);
     let process = member.start();
-    ledger.write(&[&member], WRITES_AFTER_SNAPSHOT);
-    wait_for_a_table(&member);
+    write_until_table(&[&member], &member, ledger);
     process.terminate();
     member
 }
@@ -111,9 +107,8 @@ fn last_survivor(root: &Path, ledger: &mut Ledger) -> Member {
     write_until_snapshot(&all[..2], ledger);
     let _processes: Vec<_> = members.iter().map(Member::start).collect();
     run_script(&all, "wait converged timeout 60s\n");
-    ledger.write(&all, WRITES_AFTER_SNAPSHOT);
+    write_until_table(&all, &members[2], ledger);
     run_script(&all, "wait converged timeout 60s\n");
-    wait_for_a_table(&members[2]);
     members[2].clone()
 }
 
@@ -131,9 +126,17 @@ fn write_until_snapshot(members: &[&Member], ledger: &mut Ledger) {
     processes.into_iter().for_each(NodeProcess::terminate);
 }
 
-fn wait_for_a_table(member: &Member) {
+/// Writes to the cluster until the database of `member` has a table. No fixed number of writes will
+/// do, because a node on a slower disk flushes its memtable later.
+fn write_until_table(members: &[&Member], member: &Member, ledger: &mut Ledger) {
+    let keyspace = member.dir.join("db/keyspaces/1");
+    while fs::read_dir(keyspace.join("tables")).unwrap().next().is_none() {
+        assert!(ledger.len() < 4_000, "the log was never flushed to a table");
+        ledger.write(members, 60);
+    }
+
     // The keyspace gets one new manifest when the table is written, and another when it is compacted.
-    until("a table", || member.dir.join("db/keyspaces/1/v2").exists().then_some(()));
+    until("the table to be compacted", || keyspace.join("v2").exists());
 }
 
 #[derive(Clone, Copy, Debug)]
