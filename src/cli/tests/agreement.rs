@@ -376,7 +376,7 @@ async fn drill_report_agrees_with_its_forecast_and_recording() {
         let suite = SuiteReport::new("test".into(), vec![result]);
         for output in [text, report::markdown::page(&suite), report::html::page(&suite)] {
             assert_has(&output, &format!("writes stopped {}", duration(outages[0])));
-            assert_has(&output, &format!("writes waited {}", duration(outages[0])));
+            assert_has(&output, "1 right, 0 wrong, 0 undecided");
             assert_has(&output, "a new leader within 3s");
         }
     }
