@@ -263,6 +263,9 @@ async fn wait_until_open(
 ) -> Result<(), HostError> {
     let mut report = handle.report.clone();
     let ended = tokio::select! {
+        // A node may halt right after it has opened its store, for example because it was removed.
+        // It still counts as open, so that `Host::run` records why it halted.
+        biased;
         seen = report.wait_for(Option::is_some) => match seen.map(drop) {
             Ok(()) => {
                 node.mark_open(handle);

@@ -90,7 +90,7 @@ fn node_that_its_cluster_removed_stays_removed() {
     assert_eq!(unblock(&nodes, 3, "removed").code, 0);
     nodes.restart(3);
     assert_eq!(nodes.wait_for_exit(3), Some(EXIT_REMOVED));
-    assert_eq!(unblock(&nodes, 3, "removed").code, 77);
+    assert_eq!(unblock(&nodes, 3, "removed").code, 77, "{}", nodes.stderr_tail(3));
 }
 
 #[test]
