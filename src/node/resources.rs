@@ -87,13 +87,18 @@ impl Node {
 
     fn no_space(&self, shortage: &Shortage) -> FailureReason {
         let reason = FailureReason::no_space(shortage);
-        if !matches!(shortage.lack, Lack::Memory { .. }) || machine::is_default(self.commands) {
+        if machine::is_default(self.commands) {
             return reason;
         }
+        let add_room = match shortage.lack {
+            Lack::Disk => return reason,
+            Lack::DiskOrMemory => "add disk space, raise the memory limit",
+            Lack::Memory { .. } => "raise the memory limit",
+        };
+
         // Unless a program says otherwise, every command counts as adding data.
         let FailureReason::Coded(code, text) = reason else { return reason };
-        let ways_out = "raise the memory limit, or let deletions pass with `CommandSet::adds_data`";
-        FailureReason::Coded(code, message![text, "; {ways_out}"])
+        FailureReason::Coded(code, message![text, "; {add_room}, or let deletions pass with `CommandSet::adds_data`"])
     }
 
     pub(super) fn adds_data_in_session(&self, request: &SessionRequest) -> bool {

@@ -32,39 +32,57 @@ pub(super) fn store() -> Box<dyn StateMachine> {
 }
 
 pub(super) fn store_without_sizes() -> Box<dyn StateMachine> {
-    Box::new(Unsized(KvStore::new()))
+    let store = KvStore::new();
+    Box::new(Disguised { commands: store.commands(), knows_its_sizes: false, store })
 }
 
-/// A key-value store that does not know its size.
-struct Unsized(KvStore);
+/// Returns a machine whose command set, like that of most programs, counts every command as adding data.
+pub(super) fn store_with_own_commands() -> Box<dyn StateMachine> {
+    Box::new(Disguised { store: KvStore::new(), commands: &crate::machine::PlainText, knows_its_sizes: true })
+}
 
-impl StateMachine for Unsized {
+/// A key-value store that passes for the state machine of another program.
+struct Disguised {
+    store: KvStore,
+    knows_its_sizes: bool,
+    commands: &'static dyn CommandSet,
+}
+
+impl StateMachine for Disguised {
     fn apply(&mut self, command: &[u8], context: ApplyContext) -> Bytes {
-        self.0.apply(command, context)
+        self.store.apply(command, context)
     }
 
     fn query(&self, query: &[u8]) -> Bytes {
-        self.0.query(query)
+        self.store.query(query)
     }
 
     fn snapshot(&self) -> Frozen {
-        self.0.snapshot()
+        self.store.snapshot()
     }
 
     fn restore(&mut self, body: &mut dyn io::Read) -> io::Result<()> {
-        self.0.restore(body)
+        self.store.restore(body)
     }
 
     fn digest(&self) -> u128 {
-        self.0.digest()
+        self.store.digest()
+    }
+
+    fn size_bytes(&self) -> Option<u64> {
+        if self.knows_its_sizes { self.store.size_bytes() } else { None }
+    }
+
+    fn memory_bytes(&self) -> Option<u64> {
+        if self.knows_its_sizes { self.store.memory_bytes() } else { None }
     }
 
     fn summary(&self) -> String {
-        self.0.summary()
+        self.store.summary()
     }
 
     fn commands(&self) -> &'static dyn CommandSet {
-        self.0.commands()
+        self.commands
     }
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::cluster::{Cluster, LARGE, LARGE_SNAPSHOT, Machine, store, store_without_sizes};
+use super::cluster::{Cluster, LARGE, LARGE_SNAPSHOT, Machine, store, store_with_own_commands, store_without_sizes};
 use crate::machine::StateMachine as _;
 use crate::machine::kv::{self, KvCommand, KvStore};
 use crate::model::{AlarmKind, RefusalCode};
@@ -107,6 +107,17 @@ fn large_leader_does_not_guess_what_its_majority_lacks() {
     let mut cluster = start([LARGE, SMALL, SMALL], store);
     let keys = fill(&mut cluster);
     assert!(set(&mut cluster, keys).unwrap_err().starts_with("out of disk space or memory on n2 n3"));
+}
+
+#[test]
+fn program_learns_how_to_let_deletions_pass_whoever_is_full() {
+    for (leader, lack) in [(SMALL, "out of memory on"), (LARGE, "out of disk space or memory on")] {
+        let mut cluster = start([leader, SMALL, SMALL], store_with_own_commands);
+        let keys = fill(&mut cluster);
+        let refusal = set(&mut cluster, keys).unwrap_err();
+        assert!(refusal.starts_with(lack), "{refusal}");
+        assert!(refusal.contains("raise the memory limit") && refusal.contains("adds_data"), "{refusal}");
+    }
 }
 
 #[test]
