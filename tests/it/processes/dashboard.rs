@@ -162,6 +162,9 @@ fn masked_values_appear_in_no_pane_or_watch_output() {
         terminal.press("E");
     }
     masked.until_shown("values masked");
+
+    // `watch` opens with the state that it finds, so the election must be over.
+    submit("SET elected 1");
     let watched = std::thread::scope(|scope| {
         let watches = [
             vec!["watch", "--for", "20s", "--endpoints", &address, "--mask-values=true"],
