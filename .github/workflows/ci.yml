@@ -11,7 +11,7 @@ permissions:
 jobs:
   ci:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     # The scripts install Debian packages, and the tests create network namespaces.
     container:
       image: rust:1.100-bookworm

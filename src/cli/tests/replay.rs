@@ -99,7 +99,7 @@ async fn status_of_one_moment_equals_that_of_a_full_replay() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, long"]
 fn status_of_one_moment_equals_that_of_a_full_replay_without_stored_history() {
     for name in [
         "8ee281b/recording.rtd",

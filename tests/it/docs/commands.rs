@@ -148,7 +148,7 @@ fn every_guide_with_shell_commands_is_tested() {
 }
 
 #[test]
-#[ignore = "needs etcd, nats-server and jq"]
+#[ignore = "needs etcd, nats-server and jq, long"]
 fn every_subcommand_has_an_example_that_runs() {
     let shell = Shell::new();
     shell.write("node.toml", read("docs/node.toml"));

@@ -145,7 +145,7 @@ fn forward_to_a_replaced_pod_is_not_taken_for_a_wrong_peer_url() {
 }
 
 #[test]
-#[ignore = "real time"]
+#[ignore = "real time, long"]
 fn failing_or_missing_pod_is_no_failure_of_the_route_on_any_engine() {
     for engine in ["etcd", "nats", "vault", "nomad", "consul"] {
         let dir = tempfile::tempdir().expect("the temp dir should be created");

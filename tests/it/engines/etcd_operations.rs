@@ -192,7 +192,7 @@ fn inspect_counts_by_prefix_hides_values_and_rejects_damage() {
 }
 
 #[test]
-#[ignore = "needs etcd"]
+#[ignore = "needs etcd, long"]
 fn client_keeps_its_connections_through_bursts_of_writes() {
     let Some(etcd) = Etcd::start(&[]) else { return };
     let leader = etcd.leader().0;

@@ -69,7 +69,7 @@ async fn cluster_survives_a_limit_on_its_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "real time"]
+#[ignore = "real time, long"]
 async fn cluster_survives_a_limit_on_its_addresses() {
     fills_restarts_and_empties("-v 400000").await;
 }

@@ -103,7 +103,7 @@ fn drill_verifies_flipped_byte() {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, long"]
 fn drill_verifies_overload() {
     assert_verified(&["overload 4x"]);
 }

@@ -5,7 +5,7 @@ use crate::support::lan::{Lan, address};
 const HOSTS: u64 = 5;
 
 #[test]
-#[ignore = "needs root and iproute2"]
+#[ignore = "needs root and iproute2, long"]
 fn link_failures_stop_writes_only_without_majority() {
     let Some(lan) = Lan::start(HOSTS) else { return };
     // Disconnect the leader, and then its successor. Writes still succeed, because a majority stays

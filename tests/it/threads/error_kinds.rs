@@ -87,7 +87,7 @@ fn assert_kind<T, E: Error + UnwindSafe + RefUnwindSafe + 'static>(result: Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "real time"]
+#[ignore = "real time, long"]
 async fn kinds_follow_a_node_from_joining_to_removal() -> TestResult {
     let shell = Shell::new();
     let [one, two] = addresses();

@@ -154,7 +154,7 @@ fn compare_outputs(seed: u64, lines: &[Line], live: &ClusterView, recording: Rec
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "slow, long"]
 fn each_fault_from_outside_has_one_true_record() {
     #[tokio::main(flavor = "current_thread", start_paused = true)]
     async fn in_virtual_time(seed: u64, tally: &mut Tally) {

@@ -185,7 +185,7 @@ async fn timeout_key_elects_its_node_and_nobody_is_blamed() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow"]
+#[ignore = "slow, long"]
 async fn scenes_play_on_the_links_of_the_demo() {
     for seed in 0..3 {
         let spec = Spec { seed, rules: ElectionRules::Production, pace: Pace::INTERACTIVE, ..Spec::new(5).demo() };

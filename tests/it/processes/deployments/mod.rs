@@ -307,7 +307,7 @@ fn map_port(cluster: &Deployment, host: u64) -> ChildGuard {
 }
 
 #[test]
-#[ignore = "needs root, iproute2 and socat"]
+#[ignore = "needs root, iproute2 and socat, long"]
 fn compose_cluster_works_through_mapped_ports() {
     if !require(&[Need::Program("socat")]) {
         return;
@@ -340,7 +340,7 @@ fn compose_cluster_works_through_mapped_ports() {
 }
 
 #[test]
-#[ignore = "needs root, iproute2, curl and jq"]
+#[ignore = "needs root, iproute2, curl and jq, long"]
 fn stateful_set_takes_ids_from_pod_names_and_probes_need_no_token() {
     if !require(&[Need::Program("curl"), Need::Program("jq")]) {
         return;

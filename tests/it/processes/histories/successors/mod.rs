@@ -327,6 +327,12 @@ async fn restores_neither_mislead_nor_stop_clusters() {
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
+async fn restores_neither_mislead_nor_stop_clusters_in_six_seeds() {
+    assert!(check_in_virtual_time(6).await.contains_key("times that a cluster ran on beside a successor"));
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow, long"]
 async fn restores_neither_mislead_nor_stop_clusters_over_many_seeds() {
     assert_eq!(check_in_virtual_time(24).await.len(), 23, "each situation should occur");
 }
