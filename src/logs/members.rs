@@ -64,7 +64,6 @@ impl Cluster {
     ) -> io::Result<Self> {
         events.sort_by_key(|event| (event.file, event.label, event.line));
         let mut owners: BTreeMap<String, BTreeSet<Id>> = BTreeMap::new();
-        let same_stream = |a: &Event, b: &Event| (a.file, a.label) == (b.file, b.label);
         for stream in events.chunk_by_mut(same_stream) {
             if stream.windows(2).map(|pair| (pair[1].at() - pair[0].at()).signum()).sum::<i64>() < 0 {
                 stream.reverse();
@@ -73,8 +72,11 @@ impl Cluster {
         let is_hashicorp = raft == Some(Library::Hashicorp);
         drop_bootstrap(&mut events);
         drop_cut_ids(&mut events, &strings, warnings);
-        let find_aliases = if is_hashicorp { moved_addresses } else { histories::renamed_members };
-        let mut aliases: BTreeMap<Id, Id> = events.chunk_by(same_stream).flat_map(find_aliases).collect();
+        let mut aliases: BTreeMap<Id, Id> = if is_hashicorp {
+            whole_logs(&events, &strings, parts).iter().flat_map(|log| moved_addresses(log)).collect()
+        } else {
+            events.chunk_by(same_stream).flat_map(histories::renamed_members).collect()
+        };
         let ids = events.iter_mut().flat_map(|it| [&mut it.fact.member, &mut it.fact.peer, &mut it.fact.former]);
         for id in ids.chain(groups.iter_mut().map(|group| &mut group.place.member)).flatten() {
             *id = *aliases.get(id).unwrap_or(id);
@@ -338,8 +340,29 @@ fn drop_bootstrap(events: &mut Vec<Event>) {
     events.reverse();
 }
 
-/// If a stream is the log of one member whose address changed at restarts, maps its earlier addresses to the last.
-fn moved_addresses(stream: &[Event]) -> Vec<(Id, Id)> {
+fn same_stream(one: &Event, other: &Event) -> bool {
+    (one.file, one.label) == (other.file, other.label)
+}
+
+/// Joins the streams of each source, such as a file and its rotated parts, from the oldest to the newest.
+fn whole_logs<'a>(events: &'a [Event], strings: &Strings, parts: &Parts) -> Vec<Vec<&'a Event>> {
+    let mut streams: Vec<_> = events.chunk_by(same_stream).collect();
+    streams.sort_by_key(|stream| stream[0].at());
+
+    let mut logs: BTreeMap<String, Vec<&Event>> = BTreeMap::new();
+    for stream in streams {
+        let source = source(stream[0].label.unwrap_or(stream[0].file), strings, parts);
+        let log = logs.entry(source).or_default();
+
+        // A second copy of a file must not look like a jump back in time.
+        let end = log.last().map(|event| event.at());
+        log.extend(stream.iter().skip_while(|event| Some(event.at()) < end));
+    }
+    logs.into_values().collect()
+}
+
+/// If a log is that of one member whose address changed at restarts, maps its earlier addresses to the last.
+fn moved_addresses(stream: &[&Event]) -> Vec<(Id, Id)> {
     let mut addresses: Vec<Id> = Vec::new();
     let (mut has_restarted, mut previous) = (true, i64::MIN);
     for event in stream {
@@ -356,7 +379,7 @@ fn moved_addresses(stream: &[Event]) -> Vec<(Id, Id)> {
     let follows_itself = stream
         .iter()
         .filter(|event| !event.is(Kind::Follows))
-        .filter_map(Event::mentioned)
+        .filter_map(|event| event.mentioned())
         .any(|peer| addresses.contains(&peer));
     let last = addresses.pop().filter(|_| !follows_itself);
     addresses.into_iter().filter_map(|address| Some((address, last?))).collect()

@@ -1,7 +1,7 @@
 //! Reads the records of one file into events and groups.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::complaints::{self, Class, Classifier, Details, Topic};
 use super::entry::{self, Entry, Level};
@@ -41,6 +41,8 @@ pub(super) struct Scan<'a> {
     part: Id,
     parts: usize,
     seams: Seams,
+    /// The Raft ID that each part states, if it does.
+    raft_ids: BTreeMap<Id, String>,
     prefixes: Prefixes,
     grouping: Grouping,
     programs: Programs,
@@ -103,6 +105,7 @@ impl<'a> Scan<'a> {
             part: file,
             parts: 0,
             seams: Seams::default(),
+            raft_ids: BTreeMap::new(),
             prefixes: Prefixes::default(),
             grouping: Grouping::default(),
             programs: Programs::default(),
@@ -166,6 +169,24 @@ impl<'a> Scan<'a> {
         self.name_part(name);
     }
 
+    /// Gives one name to the parts of a server that has changed its address.
+    fn join_moved_parts(&mut self) {
+        let mut names_by_id: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for (part, id) in &self.raft_ids {
+            names_by_id.entry(id).or_default().extend(self.reader.parts.get(part).cloned());
+        }
+        names_by_id.retain(|_, names| names.len() > 1 && !names.contains(UNKNOWN_WRITER));
+
+        // A run that stayed sealed states no ID, but it has one of the same addresses.
+        for (id, names) in names_by_id {
+            for name in self.reader.parts.range_mut(self.file..).map(|(_, name)| name) {
+                if names.contains(name) {
+                    *name = safe(id);
+                }
+            }
+        }
+    }
+
     fn date_last_banners(&mut self) {
         match self.positions.values().filter_map(|it| it.last).max_by_key(|time| time.us) {
             Some(time) => self.grouping.date_banners(Timestamp { us: time.us + 2, ..time }),
@@ -191,6 +212,9 @@ impl<'a> Scan<'a> {
         self.log_lines += u64::from(entry.has_log_form() || entry.wrapper.is_some_and(Entry::has_log_form));
         self.programs.read_heading(entry.body);
         self.reader.has_own_lines |= entry.body.starts_with("raft_tui::");
+        if let Some(id) = seams::raft_id(entry) {
+            self.raft_ids.insert(self.part, id.to_owned());
+        }
 
         if entry.message.is_empty() {
             let is_lost = entry.structure.is_some() && entry.has_log_form() && !entry.has_blank_message();
@@ -313,6 +337,7 @@ impl<'a> Scan<'a> {
     /// Replaces the prefixes with labels, and returns whether the file was a log.
     pub(super) fn finish(mut self) -> bool {
         self.end_part();
+        self.join_moved_parts();
         let first = self.reader.store.events.partition_point(|event| event.file < self.file);
         let mut groups = self.take_groups(first);
         let Reader { strings, store, groups: all_groups, omissions, log_lines, mixed_products, .. } = self.reader;

@@ -84,6 +84,15 @@ pub(super) fn server_name<'a>(entry: &Entry<'a>) -> Option<&'a str> {
     word(name?.trim_start()).filter(|name| name.len() <= NAME_MAX)
 }
 
+/// Returns the Raft ID that Vault logs once it is unsealed. Its banner has only an address, which can change.
+pub(super) fn raft_id<'a>(entry: &Entry<'a>) -> Option<&'a str> {
+    if !entry.message.trim_prefix("storage.raft: ").starts_with("creating Raft") {
+        return None;
+    }
+    let id = after(entry.body, "LocalID:")?.trim_start_matches(['\\', '"']);
+    id.split(['\\', '"']).next().filter(|id| (1..=NAME_MAX).contains(&id.len()))
+}
+
 impl Seams {
     /// Returns the name in the banner of the present source.
     pub(super) fn into_name(self) -> Option<String> {

@@ -35,6 +35,38 @@ fn a_member_may_restart_with_another_address() {
     assert_eq!(outline(&report), [(None, "b:1", Some(Cause::Restart))]);
 }
 
+/// The log of one run of Vault, which begins at the given minute and wins the election of that term.
+fn vault_run(id: &str, address: &str, minute: u64) -> String {
+    let at = format!("2026-01-01T10:0{minute}");
+    format!(
+        r#"==> Vault server configuration:
+         Cluster Address: https://{address}
+==> Vault server started! Log data will stream in below:
+{at}:01.000Z [INFO]  storage.raft: creating Raft: config="&raft.Config{{ProtocolVersion:3, LocalID:\"{id}\", NotifyCh:nil}}"
+{at}:01.100Z [INFO]  storage.raft: initial configuration: index=1 servers="[]"
+{at}:02.000Z [INFO]  storage.raft: entering candidate state: node="Node at {address} [Candidate]" term={minute}
+{at}:02.100Z [INFO]  storage.raft: entering leader state: leader="Node at {address} [Leader]"
+{at}:30.000Z [INFO]  core: marked as sealed
+"#
+    )
+}
+
+#[test]
+fn vault_member_stays_one_however_often_its_address_changes() {
+    for addresses in [&["a:1", "b:1"][..], &["a:1", "b:1", "c:1"], &["a:1", "b:1", "a:1"]] {
+        let runs: Vec<_> =
+            addresses.iter().zip(1..).map(|(address, minute)| vault_run("v1", address, minute)).collect();
+        let rotated = runs.iter().rev().zip(0..).map(|(run, age)| (format!("v1.log.{age}"), run));
+        for report in [analyze(&[runs.concat()]), analyze_files(rotated).unwrap()] {
+            let names: Vec<_> = report.members.iter().map(|member| member.name.as_str()).collect();
+            assert_eq!((names, report.leaderships.len()), (vec!["v1"], runs.len()), "{report}");
+        }
+    }
+
+    let of_two = analyze(&[vault_run("v1", "a:1", 1) + &vault_run("v2", "b:1", 2)]);
+    assert_eq!(of_two.members.len(), 2, "{of_two}");
+}
+
 #[test]
 fn logs_without_a_year_may_cross_new_year() {
     let report = analyze(&[
