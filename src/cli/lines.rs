@@ -246,11 +246,11 @@ impl LineFormat {
         })
     }
 
-    /// Formats the notice that events were dropped because the output was read too slowly.
+    /// Formats the notice that events are missing. Their numbers do not show why.
     pub(crate) fn missed(self, count: u64) -> String {
         match self {
             Self::Text | Self::AsciiText => {
-                format!("({count} events were dropped: the output is read too slowly)")
+                format!("({count} events are missing: they came too fast, or no node reported them)")
             }
             Self::Json => json(&Missed { e: "missed", version: VERSION, count }),
         }

@@ -21,7 +21,8 @@ use crate::cli::thresholds::LimitArguments;
 use crate::diagnosis::report::status::StatusDocument;
 use crate::diagnosis::{self, summary};
 use crate::model::narrate::describe_event;
-use crate::model::{ClusterEvent, ClusterView};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView};
+use crate::raft::Index;
 use crate::session::Session;
 use crate::session::handle::is_reached;
 use crate::tui::milestones;
@@ -93,7 +94,7 @@ pub(crate) async fn run(
     let mut printed = standing(&first);
     writeln!(out, "{}", status_line(form, &first))?;
     out.flush()?;
-    let mut printer = EventPrinter { form, last_number: 0 };
+    let mut printer = EventPrinter::new(form);
     loop {
         tokio::select! {
             () = end.requested() => return Ok(Exit::Success),
@@ -128,12 +129,31 @@ pub(crate) async fn run(
 struct EventPrinter {
     form: LineFormat,
     last_number: u64,
+    last_applied: Option<Index>,
 }
 
 impl EventPrinter {
-    fn print(&mut self, event: &Arc<ClusterEvent>, view: &ClusterView, out: &mut dyn Write) -> anyhow::Result<()> {
+    const fn new(form: LineFormat) -> Self {
+        Self { form, last_number: 0, last_applied: None }
+    }
+
+    /// Returns how many events are missing before this one, among those that might have been printed.
+    fn count_missed(&mut self, event: &ClusterEvent) -> u64 {
         let missed = if self.last_number > 0 { event.number.saturating_sub(self.last_number + 1) } else { 0 };
         self.last_number = event.number;
+
+        // Commands go missing in every failover and under load, but only JSON lists them.
+        if self.form != LineFormat::Json
+            && let ClusterEventKind::Applied { index, previous_index, .. } = event.kind
+            && let Some(last) = self.last_applied.replace(index)
+        {
+            return missed.saturating_sub(previous_index.0.saturating_sub(last.0));
+        }
+        missed
+    }
+
+    fn print(&mut self, event: &Arc<ClusterEvent>, view: &ClusterView, out: &mut dyn Write) -> anyhow::Result<()> {
+        let missed = self.count_missed(event);
         if missed > 0 {
             writeln!(out, "{}", self.form.missed(missed))?;
         }
@@ -184,6 +204,28 @@ fn status_line(form: LineFormat, view: &ClusterView) -> String {
         // Serializing plain strings and numbers cannot fail.
         LineFormat::Json => {
             serde_json::to_string(&StatusLine { e: "status", status: StatusDocument::of(view) }).unwrap_or_default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::NodeId;
+    use crate::util::time::ClusterTime;
+
+    #[test]
+    fn text_counts_no_missing_commands() {
+        let applied = |number, index| {
+            let (index, previous_index) = (Index(index), Index(index - 1));
+            let kind = ClusterEventKind::Applied { node: NodeId(1), index, previous_index, command: "GET k".into() };
+            ClusterEvent { number, at: ClusterTime::ZERO, kind }
+        };
+        // Five commands are missing, and later two commands and three other events.
+        let events = [applied(1, 10), applied(7, 16), applied(8, 17), applied(14, 20)];
+        for (form, expected) in [(LineFormat::Text, [0, 0, 0, 3]), (LineFormat::Json, [0, 5, 0, 5])] {
+            let mut printer = EventPrinter::new(form);
+            assert_eq!(events.each_ref().map(|event| printer.count_missed(event)), expected);
         }
     }
 }
