@@ -226,7 +226,11 @@ impl ConditionWatch {
     /// Returns the current state for display.
     pub(crate) fn live(&self) -> LiveCondition {
         let ConditionResult { condition, observed, plain_words, .. } = self.result();
-        let [condition, observed] = plain_words.unwrap_or([condition, observed]);
+        // While a step runs, nothing else shows the length of its outage.
+        let [condition, observed] = match plain_words {
+            Some(words) if self.condition.metric != Metric::Outage => words,
+            _ => [condition, observed],
+        };
         let status = self.decided.map(|(status, _)| status);
         let is_true = self.last.as_ref().is_some_and(|(_, holds)| *holds);
         LiveCondition { condition, status, is_true, observed }
@@ -271,10 +275,14 @@ impl ConditionWatch {
         }
     }
 
-    /// Rewords the conditions that wait for the end of an outage. The time at which a sample met
-    /// them is left out, because it would read as another length of that outage.
+    /// Rewords the conditions about an outage. The value or the time with which a sample met them is
+    /// left out, because it would read as another length of that outage.
     fn plain_words(&self, status: ConditionStatus) -> Option<[String; 2]> {
         let DrillCondition { metric, comparison, operand, timing, .. } = self.condition;
+        if metric == Metric::Outage && status == ConditionStatus::Held {
+            return Some([self.condition.to_string(), "met".to_owned()]);
+        }
+
         let TimeQualifier::Within(limit) = timing else { return None };
         let (goal, verb) = match (metric, comparison, operand) {
             (Metric::Leader, Comparison::NotEqual, Operand::Node(Subject::Target)) => ("a new leader", "took over"),
