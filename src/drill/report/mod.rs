@@ -102,7 +102,7 @@ pub(crate) struct DrillReport {
     pub steady_before: Vec<ConditionResult>,
     /// The steps that ran, including a step that was aborted.
     pub steps: Vec<StepReport>,
-    /// The notes of the steps that did not run, because the drill ended before them.
+    /// The note and the faults of each step that did not run, because the drill ended before them.
     pub steps_not_run: Vec<String>,
     /// The results of the steady-state conditions after the last step.
     pub steady_after: Vec<ConditionResult>,

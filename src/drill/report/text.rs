@@ -80,9 +80,7 @@ pub(super) fn circumstances(report: &DrillReport) -> Vec<(&'static str, String)>
 /// Returns what a reader must know before trusting the rest of the report.
 pub(super) fn caveats(report: &DrillReport) -> Vec<String> {
     let mut lines: Vec<_> = report.warning.iter().map(|warning| format!("WARNING: {warning}")).collect();
-    for (number, note) in (report.steps.len() + 1..).zip(&report.steps_not_run) {
-        lines.push(format!("Step {number} was not run: {note}"));
-    }
+    lines.extend(report.steps_not_run.iter().map(|step| format!("Not run: {step}")));
     for spot in report.blind_spots.iter().filter(|spot| spot.is_long()) {
         lines.push(format!("Not observed from {} to {}: {}", duration(spot.from), duration(spot.to), spot.reason));
     }

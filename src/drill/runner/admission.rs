@@ -14,6 +14,7 @@ use crate::diagnosis;
 use crate::drill::PACE;
 use crate::drill::hooks::{self, HookKind, Hooks};
 use crate::drill::report::verdict::{DrillVerdict, Finding};
+use crate::drill::spec::condition::Subject;
 use crate::drill::spec::fault::StepFault;
 use crate::drill::spec::{Drill, names};
 use crate::model::grammar::Grammar;
@@ -190,6 +191,15 @@ impl Runner<'_> {
         }
         let impossible = self.drill.conditions().find_map(|condition| condition.check(&view).err());
         impossible.map_or(Ok(()), |reason| refused(reason.to_string()))?;
+
+        // A step may record a node that it adds, but that has no name yet.
+        for figure in self.drill.steps.iter().flat_map(|step| &step.metrics) {
+            if let Some(name @ Subject::Member(_)) = figure.subject
+                && name.is_unknown_in(&view)
+            {
+                return refused(format!("`{figure}` refers to {name}, which is not a member"));
+            }
+        }
         if view.session.hosting == Hosting::Attached
             && view.has(Feature::Control)
             && let Some(reason) = view.session.arm_error(self.setup.access())
@@ -302,7 +312,7 @@ impl Runner<'_> {
         let roles = roles_for_check(view);
         let mut all = Vec::new();
         let mut commands = Vec::new();
-        for step in &self.drill.steps {
+        for (position, step) in self.drill.steps.iter().enumerate() {
             for text in step.prepare.iter().chain(&step.faults).chain(&step.concurrent) {
                 let fault = self.resolve_fault(text, &roles, names::new_member(view))?;
                 if let StepFault::Operation(operation) = &fault
@@ -311,12 +321,19 @@ impl Runner<'_> {
                     if step.faults.len() > 1 {
                         return refused(format!("{}: with a hook, a step can have only one fault", step.note));
                     }
-                    commands.push(format!(
-                        "{} runs `{}`, then `{}`",
-                        call.fault,
-                        hooks::print(&call.run),
-                        hooks::print(&call.undo)
-                    ));
+
+                    // An earlier step, or a transfer in this one, may give a role to another member.
+                    let is_first = position == 0 && step.prepare.is_empty();
+                    commands.push(if is_first || !names::has_role(text) {
+                        format!(
+                            "{} runs `{}`, then `{}`",
+                            call.fault,
+                            hooks::print(&call.run),
+                            hooks::print(&call.undo)
+                        )
+                    } else {
+                        format!("{text} runs its hook on the member that has that role by then")
+                    });
                 }
                 all.push(fault);
             }

@@ -450,8 +450,8 @@ impl<'a> Runner<'a> {
         self.setup.restore_demo(&self.session, self.settings).await;
         let mut report = DrillReport { verdict: finding.verdict, reason: finding.reason, ..self.current_report() };
         if was_admitted {
-            report.steps_not_run =
-                self.drill.steps.iter().skip(report.steps.len()).map(|step| step.note.clone()).collect();
+            let rest = self.drill.steps.iter().skip(report.steps.len());
+            report.steps_not_run = rest.map(|step| format!("{} ({})", step.note, step.faults.join("; "))).collect();
         }
         report.forecasts = ForecastScore::from_steps(&report.steps);
         report.safety = was_admitted.then(|| self.safety.coverage(&self.session.latest()));

@@ -151,6 +151,9 @@ fn condition(text: &Text) -> ParseResult<String> {
     if condition.metric.is_client_metric() || condition.subject == Some(Subject::Target) {
         return error_at(at, format!("`{condition}` refers to a drill's clients or fault, which scenes do not have"));
     }
+    if let Some(name) = condition.subjects().find(|subject| matches!(subject, Subject::Member(_))) {
+        return error_at(at, format!("`{name}` is not a node: write n1"));
+    }
     if matches!(condition.timing, TimeQualifier::Within(_) | TimeQualifier::Always) {
         return error_at(
             at,

@@ -6,6 +6,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use super::names::MemberName;
 use super::probe::ProbeName;
 use crate::drill::verify::evaluate::Value;
 use crate::model::ClusterView;
@@ -176,6 +177,8 @@ pub(crate) const METRICS: &[MetricInfo] = &[
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
     Node(NodeId),
+    /// A member of another engine, by the name that `status` shows.
+    Member(MemberName),
     /// The first node that the step's fault targets.
     Target,
     /// The current leader.
@@ -183,10 +186,22 @@ pub enum Subject {
     Probe(ProbeName),
 }
 
+impl Subject {
+    /// Whether it names a node that the cluster does not have.
+    pub(crate) fn is_unknown_in(&self, view: &ClusterView) -> bool {
+        match self {
+            Self::Node(node) => view.node(*node).is_none(),
+            Self::Member(name) => view.member_named(name.as_str()).is_none(),
+            Self::Target | Self::Leader | Self::Probe(_) => false,
+        }
+    }
+}
+
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Node(node) => write!(f, "{node}"),
+            Self::Member(name) => write!(f, "{name}"),
             Self::Probe(name) => write!(f, "{name}"),
             Self::Target => write!(f, "target"),
             Self::Leader => write!(f, "leader"),
@@ -311,12 +326,17 @@ impl Comparison {
 }
 
 fn parse_subject(word: &str) -> Result<Subject, ConditionError> {
-    match word {
+    match word.to_ascii_lowercase().as_str() {
         "target" => Ok(Subject::Target),
         "leader" => Ok(Subject::Leader),
-        _ => values::node(word)
-            .map(Subject::Node)
-            .map_err(|_| invalid(word, "is not a node: write n1, or target for the node that the fault affects")),
+        lower if let Ok(node) = values::node(lower) => Ok(Subject::Node(node)),
+        // A word that is nearly a keyword is far more likely a mistake than a member's name.
+        lower if let Some(keyword) = did_you_mean(lower, &["target", "leader"]) => {
+            Err(invalid(word, &format!("is not a node: did you mean {keyword}?")))
+        }
+        _ => MemberName::new(word).map(Subject::Member).ok_or_else(|| {
+            invalid(word, "is not a node: write its name, or target for the node that the fault affects")
+        }),
     }
 }
 
@@ -354,11 +374,15 @@ fn parse_operand(text: &str, row: &MetricInfo) -> Result<Operand, ConditionError
     }
 }
 
-/// Lowercases a condition and collapses its whitespace. Probe names keep their case.
+/// Lowercases a condition and collapses its whitespace. The names of probes and members keep their case.
 fn normalized(text: &str) -> String {
     let mut words: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
-        let is_name = words.last().is_some_and(|previous| previous == "probe");
+        let is_name = match &words[..] {
+            [metric] => METRICS.iter().any(|row| row.has_subject && row.name == metric),
+            [metric, _comparison] => metric == Metric::Leader.name(),
+            _ => false,
+        };
         words.push(if is_name { word.to_owned() } else { word.to_ascii_lowercase() });
     }
     words.join(" ")
@@ -512,6 +536,12 @@ impl DrillCondition {
         }
     }
 
+    /// Returns what the condition names on either side of its comparison.
+    pub(crate) fn subjects(&self) -> impl Iterator<Item = Subject> {
+        let compared = if let Operand::Node(subject) = self.operand { Some(subject) } else { None };
+        self.subject.into_iter().chain(compared)
+    }
+
     /// Returns the probe that the condition is about, if any.
     pub(crate) const fn probe(&self) -> Option<ProbeName> {
         match self.subject {
@@ -528,15 +558,11 @@ impl DrillCondition {
 
     /// Returns an error if the condition can never be true in this cluster.
     pub(crate) fn check(&self, view: &ClusterView) -> Result<(), ConditionError> {
-        let check_member = |subject: Option<Subject>| match subject {
-            Some(Subject::Node(node)) if view.node(node).is_none() => {
-                let nodes: Vec<_> = view.nodes.iter().map(|node| node.id.to_string()).collect();
-                Err(invalid(&self.to_string(), &format!("refers to {node}, but the nodes are {}", nodes.join(" "))))
-            }
-            _ => Ok(()),
-        };
-        check_member(self.subject)?;
-        check_member(if let Operand::Node(subject) = self.operand { Some(subject) } else { None })?;
+        if let Some(unknown) = self.subjects().find(|subject| subject.is_unknown_in(view)) {
+            let nodes: Vec<_> = view.nodes.iter().map(|node| node.id.to_string()).collect();
+            let reason = format!("refers to {unknown}, but the nodes are {}", nodes.join(" "));
+            return Err(invalid(&self.to_string(), &reason));
+        }
         let Some(max) = self.maximum(view.nodes.len() as u64) else { return Ok(()) };
         let number = match self.operand {
             Operand::Number(number) => number,

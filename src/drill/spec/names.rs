@@ -4,6 +4,8 @@
 //! running voters, in order of id starting after the leader. `new` is the id after the highest
 //! member id. The names of members are resolved by `ClusterView::with_node_numbers`.
 
+use std::fmt;
+
 use super::fault::StepFault;
 use crate::drill::verify::evaluate::majority_leader;
 use crate::model::ClusterView;
@@ -11,6 +13,35 @@ use crate::model::grammar::{Grammar, is_separator};
 use crate::raft::NodeId;
 use crate::session::NODES_MAX;
 use crate::util::text::sanitize_str;
+
+/// The longest name of a host on Linux.
+const NAME_BYTES_MAX: usize = 64;
+
+/// The name of a member in a condition. It is stored inline, so that conditions stay `Copy`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MemberName([u8; NAME_BYTES_MAX]);
+
+impl MemberName {
+    /// Returns `None` for what cannot be a name, such as a number or a text with spaces.
+    pub(super) fn new(word: &str) -> Option<Self> {
+        let is_word = word.chars().all(|c| c.is_alphanumeric() || "-_.:".contains(c));
+        let is_number = word.bytes().all(|byte| byte.is_ascii_digit());
+        if !is_word || is_number || word.len() > NAME_BYTES_MAX {
+            return None;
+        }
+        Some(Self(std::array::from_fn(|at| word.as_bytes().get(at).copied().unwrap_or(0))))
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        str::from_utf8(&self.0).unwrap_or_default().trim_end_matches('\0')
+    }
+}
+
+impl fmt::Display for MemberName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
 
 /// No node has the requested role.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,6 +93,11 @@ pub(crate) fn resolve_roles(text: &str, roles: &[NodeId], new: NodeId) -> Result
         roles.get(index).copied().map(Some).ok_or_else(missing)
     })
     .map_err(|UnresolvedRole(reason)| UnresolvedRole(format!("`{}`: {reason}", sanitize_str(text))))
+}
+
+/// Whether `text` names a node by a role, which another node may have later.
+pub(crate) fn has_role(text: &str) -> bool {
+    resolve_roles(text, &[], NodeId(1)).is_err()
 }
 
 /// The most words of an operation that may be names, because each choice among them is tried.

@@ -5,6 +5,8 @@ use std::path::Path;
 use crate::cli::commands::drill::parse;
 use crate::drill::spec::condition::{DrillCondition, METRICS};
 use crate::drill::spec::{catalog, names};
+use crate::drill::verify::evaluate::{Sample, StepContext};
+use crate::model::MemberLabel;
 use crate::raft::NodeId;
 use crate::support::views;
 
@@ -92,6 +94,8 @@ fn conditions_round_trip_through_display() {
         "role target == follower",
         "leader != target always",
         "lag n2 < 100",
+        "lag CP-2.example < 100",
+        "leader != Nomad-1.global within 2s",
         "disk_free < 200MB",
         "disk_free < 1500kB",
     ] {
@@ -113,6 +117,33 @@ fn conditions_that_can_never_hold_or_name_unknown_nodes_are_rejected() {
         let error = check(text).expect_err(text).to_string();
         assert!(error.contains("can never be true") || error.contains("the nodes are n1 n2 n3"), "{error}");
     }
+}
+
+#[test]
+fn conditions_name_members_as_status_does() {
+    let mut view = views::healthy(3);
+    for node in &mut view.nodes {
+        let name = format!("CP-{}.global", node.id.0);
+        node.label = Some(MemberLabel { name, native_id: String::new(), pending_address: None, verbatim: None });
+    }
+    for (text, holds) in [
+        ("leader == CP-3.global", true),
+        ("LEADER != CP-3", false),
+        ("leader != CP-2", true),
+        ("role CP-1 == follower", true),
+        ("Role CP-3.global == Follower", false),
+    ] {
+        let condition: DrillCondition = text.parse().expect(text);
+        assert_eq!(condition.check(&view), Ok(()));
+        let step = StepContext::default();
+        let sample = Sample { at: std::time::Duration::ZERO, view: &view, clients: None, step: &step };
+        assert_eq!(sample.evaluate(&condition).map(|(holds, _)| holds), Some(holds), "{text}");
+    }
+
+    let unknown = "lag CP-4 == 0".parse::<DrillCondition>().unwrap().check(&view).unwrap_err();
+    assert!(unknown.0.contains("refers to CP-4, but the nodes are"), "{unknown}");
+    let misspelled = "leader != taget".parse::<DrillCondition>().unwrap_err();
+    assert!(misspelled.0.ends_with("did you mean target?"), "{misspelled}");
 }
 
 #[test]

@@ -208,6 +208,7 @@ impl Sample<'_> {
     pub(crate) fn node(&self, subject: Subject) -> Option<NodeId> {
         match subject {
             Subject::Node(node) => Some(node),
+            Subject::Member(name) => self.view.member_named(name.as_str()),
             Subject::Probe(_) => None,
             Subject::Target => self.step.targets.first().copied(),
             Subject::Leader => majority_leader(self.view).map(|leader| leader.id),

@@ -279,8 +279,13 @@ impl ConditionWatch {
     /// left out, because it would read as another length of that outage.
     fn plain_words(&self, status: ConditionStatus) -> Option<[String; 2]> {
         let DrillCondition { metric, comparison, operand, timing, .. } = self.condition;
-        if metric == Metric::Outage && status == ConditionStatus::Held {
-            return Some([self.condition.to_string(), "met".to_owned()]);
+        if metric == Metric::Outage {
+            let observed = match (status, &self.last) {
+                (ConditionStatus::Held, _) => "met".to_owned(),
+                (ConditionStatus::Failed, Some((waited, _))) => format!("the drill's clients waited {waited}"),
+                _ => return None,
+            };
+            return Some([self.condition.to_string(), observed]);
         }
 
         let TimeQualifier::Within(limit) = timing else { return None };
