@@ -68,20 +68,17 @@ impl ServerState {
         self.spec.node.check_return().await?;
         self.check_precondition(if_unchanged)?;
         let lease = (entry.session, fault);
-        let held = self.lock().leases.hold_down(
-            lease,
-            &entry.actor,
-            &entry.action,
-            InjectedKind::TimedCrash,
-            ttl_ms,
-            self.now_ms(),
-        );
+
+        // Like that of any fault, the text has no time. A console may end it sooner, as a drill does.
+        let text = format!("crash {}", self.spec.id);
+        let held =
+            self.lock().leases.hold_down(lease, &entry.actor, &text, InjectedKind::TimedCrash, ttl_ms, self.now_ms());
         held.map_err(|error| Refused::new(error.code(), error.to_string()))?;
         if tokio::time::timeout(AUDIT_TIMEOUT, self.spec.audit.record_durably(entry.clone())).await != Ok(true) {
             self.lock().leases.heal(lease);
             return Err(Refused::new(RefusalCode::NotReady, "its audit log cannot be written: check its disk"));
         }
-        self.emit_fault_event(format!("{} (by {})", entry.action, entry.actor));
+        self.emit_fault_event(format!("{text} (by {})", entry.actor));
         Ok(())
     }
 

@@ -37,7 +37,7 @@ fn crashed_node_stays_closed_and_locked_until_its_restart() {
     console.request_all_ok(&["submit SET city Oslo", "crash n1 for 10m"]);
 
     until_state(&nodes, 1, "crashed");
-    assert!(status(&nodes)["faults"].to_string().contains("crash n1 for 10m"), "{}", status(&nodes));
+    assert!(status(&nodes)["faults"].to_string().contains(r#""crash n1""#), "{}", status(&nodes));
     assert!(std::fs::read_to_string(nodes.path("n1/audit.log")).unwrap().contains("crash n1 for 10m"));
     assert!(TcpStream::connect(nodes.peer_address(1)).is_err());
     for (path, code) in [("/livez", 200), ("/readyz", 503), ("/metrics", 503)] {
