@@ -31,8 +31,6 @@ pub(super) struct LocalNodeConfig<'a> {
     pub(super) cluster: u128,
     /// The name of the cluster.
     pub(super) name: &'static str,
-    /// The ID of the session that owns the node.
-    pub(super) session: u128,
     pub(super) seed: u64,
     pub(super) timing: Timing,
     /// The node's clock, which a fault can skew.
@@ -45,9 +43,9 @@ pub(super) struct LocalNodeConfig<'a> {
 }
 
 impl LocalNodeConfig<'_> {
-    /// Creates the node without starting it, and returns it with a direct connection to it.
-    pub(super) fn create_node(self, network: Arc<dyn Network>) -> (Arc<HostedNode>, Direct) {
-        let Self { id, cluster, name, session, seed, timing, clock, commands, base_rules, data_dir } = self;
+    /// Creates the node without starting it, and returns it with its control port.
+    pub(super) fn create_node(self, network: Arc<dyn Network>) -> (Arc<HostedNode>, Arc<ServerState>) {
+        let Self { id, cluster, name, seed, timing, clock, commands, base_rules, data_dir } = self;
         let (crashes, _) = mpsc::channel(1);
         let service = Arc::new(HostedNode::new(HostedNodeSpec {
             id,
@@ -78,9 +76,13 @@ impl LocalNodeConfig<'_> {
             audit: Audit::disabled(),
             events: service.events.clone(),
         });
-        let console = LocalConsole::new(server, session, "console").expect("the first console finds room");
-        (service, Direct::new(console))
+        (service, server)
     }
+}
+
+/// Connects a session to the control port of a node in this process.
+pub(super) fn connect(server: Arc<ServerState>, session: u128) -> Direct {
+    Direct::new(LocalConsole::new(server, session, "console").expect("a node has room for its owner's consoles"))
 }
 
 /// Converts the timestamps of link measurements from the shared cluster clock to a node's clock.

@@ -428,7 +428,6 @@ impl NodeTask {
             id,
             cluster: tasks.cluster_id,
             name: NAME,
-            session: tasks.session,
             seed: tasks.spec.seed,
             timing: tasks.spec.timing,
             clock,
@@ -436,10 +435,10 @@ impl NodeTask {
             base_rules: &tasks.base_rules,
             data_dir: tasks.data_dir.as_ref().map(|data_dir| data_dir.path.clone()),
         };
-        let (service, direct) = node.create_node(Arc::new(interface));
+        let (service, server) = node.create_node(Arc::new(interface));
         Self {
             service,
-            handle: member::handle(direct),
+            handle: member::handle(hosted::connect(server, tasks.session)),
             memory: MemoryDisk::new(),
             incarnation: None,
             starts: 0,

@@ -34,6 +34,9 @@ const DROP_REPORT_INTERVAL: Duration = Duration::from_secs(1);
 /// The state of a simulated host, which persists across restarts of its node.
 pub(super) struct Host {
     pub(super) service: Arc<HostedNode>,
+    /// The control port, for a second console.
+    #[cfg(test)]
+    pub(super) server: Arc<crate::server::control::port::ServerState>,
     pub(super) requests: mpsc::Sender<PendingRequest<Caller>>,
     pub(super) transfers: mpsc::Sender<PendingTransfer>,
     pub(super) report: watch::Sender<Option<Arc<Report>>>,

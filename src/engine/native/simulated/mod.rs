@@ -71,13 +71,31 @@ pub fn start(spec: &Spec) -> Result<(Session, Guard), ClusterError> {
     Ok(serve(spec, Simulated::started(spec)))
 }
 
-/// Like [`start`], but also returns a way for other sessions to reach the nodes.
+/// A simulated cluster, and two ways for other sessions to reach its nodes.
 #[cfg(test)]
-pub(super) fn start_with_dial(spec: &Spec, view_interval: Duration) -> (Session, Dial) {
+pub(super) struct Reachable {
+    pub owner: Session,
+    /// The owner's connections, which are armed. An event that one session reads is lost to the other.
+    pub owners_dial: Dial,
+    /// Opens new connections.
+    pub dial: Dial,
+}
+
+/// Like [`start`], for tests with a second session.
+#[cfg(test)]
+pub(super) fn start_reachable(spec: &Spec, view_interval: Duration) -> Reachable {
     let simulated = Simulated::started(spec);
-    let dial = simulated.dial();
+    let (shared, session) = (Arc::clone(&simulated.shared), !simulated.session);
+    let dial: Dial = Arc::new(move |address| {
+        let inner = lock(&shared.inner);
+        let (_, host) = inner.hosts.iter().find(|(id, _)| id.to_string() == address).expect("the node should exist");
+        let direct = hosted::connect(Arc::clone(&host.server), session);
+        member::handle(SimulatedPort { direct, service: Arc::clone(&host.service) })
+    });
+
+    let owners_dial = simulated.dial();
     let hub = HubConfig { view_interval, ..hub_config(spec, &simulated) };
-    (Hub::new(hub, Box::new(simulated)).serve().0, dial)
+    Reachable { owner: Hub::new(hub, Box::new(simulated)).serve().0, owners_dial, dial }
 }
 
 /// Derives the session ID from the seed, to keep the run deterministic.
@@ -322,7 +340,6 @@ impl Simulated {
             id,
             cluster: u128::from(self.spec.seed) << 1 | 1,
             name: NAME,
-            session: self.session,
             seed: self.spec.seed,
             timing: self.spec.timing,
             clock,
@@ -330,7 +347,8 @@ impl Simulated {
             base_rules: &self.base_rules,
             data_dir: None,
         };
-        let (service, direct) = node.create_node(Arc::new(network));
+        let (service, server) = node.create_node(Arc::new(network));
+        let direct = hosted::connect(Arc::clone(&server), self.session);
         let handle = member::handle(SimulatedPort { direct, service: Arc::clone(&service) });
         lock(&self.handles).insert(id.to_string(), handle);
         let (requests, request_receiver) = mpsc::channel(REQUESTS_MAX);
@@ -341,6 +359,8 @@ impl Simulated {
             disk: service.spec.disk.rules(),
             clock_rate: ClockRate::NORMAL,
             service,
+            #[cfg(test)]
+            server,
             requests,
             transfers,
             report: watch::Sender::new(None),

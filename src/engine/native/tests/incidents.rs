@@ -10,7 +10,7 @@ use crate::cli::commands::export::markdown;
 use crate::cli::lines::LineFormat;
 use crate::cli::repeats::EventCollapser;
 use crate::engine::native::Spec;
-use crate::engine::native::simulated::start_with_dial;
+use crate::engine::native::simulated::{Reachable, start_reachable};
 use crate::model::grammar::Grammar;
 use crate::model::{ClusterView, Incident, Pace};
 use crate::raft::rng::Rng;
@@ -72,7 +72,7 @@ async fn try_seed(seed: u64, tally: &mut Tally) {
     let nodes = if seed.is_multiple_of(3) { 5 } else { 3 };
     let origin = Instant::now();
     let spec = Spec { seed, link_delay_us: 2_000, timing: Timing::PROCESS, ..Spec::new(nodes).real_time() };
-    let (owner, dial) = start_with_dial(&spec, VIEW_INTERVAL);
+    let Reachable { owner, dial, .. } = start_reachable(&spec, VIEW_INTERVAL);
 
     let names: Vec<_> = (1..=nodes).map(|id| format!("n{id}")).collect();
     let (console, outside) = attach_console(&names, dial, rng.fork(1), VIEW_INTERVAL);

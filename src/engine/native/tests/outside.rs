@@ -10,15 +10,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::engine::{AttachSpec, attach};
-use crate::model::exchange::{ConnectionState, NodeEvent, SubscriptionLevel};
-use crate::model::{Capabilities, ClusterEventKind, ConnectFailure, Hosting, Pace, grammar};
+use crate::model::exchange::{ConnectionState, ControlReply, NodeEvent, Precondition, SubscriptionLevel};
+use crate::model::journal::{JournalEntry, JournalPart};
+use crate::model::request::ControlRequest;
+use crate::model::{Capabilities, ClusterEventKind, ConnectFailure, Hosting, Pace, RunEnd, RunState, grammar};
 use crate::raft::rng::Rng;
+use crate::raft::{Cause, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};
 use crate::server::control::client::SILENCE_TIMEOUT;
 use crate::session::Session;
 use crate::session::clock::SessionClock;
 use crate::session::hub::{Hub, HubConfig};
 use crate::session::launcher::{ClusterInfo, Launcher};
-use crate::session::member::{Dial, MemberSnapshot, NodeHandle};
+use crate::session::member::{Dial, MemberSnapshot, NodeHandle, ReplyFuture, reply_with, unsupported};
 use crate::support::incidents::{Fault, Kind};
 use crate::transport::clock::ClusterClock;
 use crate::transport::net::{BoxFuture, Tcp};
@@ -31,6 +34,34 @@ pub(super) struct Outside {
     pub active: Vec<Fault>,
     /// When each restarted node began its run, by the simulation's clock. A real node's clock begins there.
     pub started: BTreeMap<usize, ClusterDuration>,
+    /// What the nodes have written about the ends of their runs. Simulated nodes keep no journal.
+    journals: BTreeMap<usize, Vec<JournalEntry>>,
+}
+
+impl Outside {
+    /// Adds a run to a node's journal, as a process that ends in this way leaves it.
+    pub(super) fn end_run(&mut self, member: usize, end: RunEnd) {
+        let node = NodeId(member as u64 + 1);
+        let journal = self.journals.entry(member).or_default();
+        journal.push(start_entry(node));
+
+        let kind = match end {
+            RunEnd::Shutdown => ClusterEventKind::ShuttingDown { node },
+            RunEnd::Halt => {
+                let reason = "the disk failed".to_owned().into();
+                ClusterEventKind::RunState { node, run_state: RunState::Halted { reason, cause: None } }
+            }
+            RunEnd::Kill => return,
+        };
+        journal.push(JournalEntry { unix_us: 0, at_us: 0, is_last: true, kind });
+    }
+}
+
+fn start_entry(node: NodeId) -> JournalEntry {
+    let (last, snapshot) = (LogPosition::new(0, 0), Index::ZERO);
+    let kind = EventKind::Started { epoch: Epoch(1), last, snapshot, quarantined: false };
+    let event = Event { term: Term::ZERO, cause: Cause::Tick, kind };
+    JournalEntry { unix_us: 0, at_us: 0, is_last: false, kind: ClusterEventKind::Node { node, event } }
 }
 
 /// The console's connection to one node.
@@ -140,6 +171,18 @@ impl NodeHandle for Link {
     fn follow(&self, detail: SubscriptionLevel) {
         self.node.follow(detail);
     }
+
+    fn send(&self, request: ControlRequest, _: Option<Precondition>) -> Box<dyn ReplyFuture> {
+        let journal = lock(&self.outside).journals.get(&self.member).cloned();
+        let (ControlRequest::Journal, Some(mut entries)) = (request, journal) else {
+            return unsupported("this console only watches");
+        };
+        entries.push(start_entry(NodeId(self.member as u64 + 1)));
+
+        // The entries are a day old, so that only their order says anything.
+        let part = JournalPart { now_unix_us: 86_400_000_000, entries, missing: 0 };
+        reply_with(std::future::ready(Ok(ControlReply::Journal(Box::new(part)))))
+    }
 }
 
 struct Remote {
@@ -192,7 +235,8 @@ pub(super) fn attach_console(
     rng: Rng,
     view_interval: Duration,
 ) -> (Session, Arc<Mutex<Outside>>) {
-    let outside = Arc::new(Mutex::new(Outside { rng, active: Vec::new(), started: BTreeMap::new() }));
+    let outside =
+        Arc::new(Mutex::new(Outside { rng, active: Vec::new(), started: BTreeMap::new(), journals: BTreeMap::new() }));
     let remote = Remote { names: names.to_vec(), dial, outside: Arc::clone(&outside) };
     let config = AttachSpec { follow_events: true, ..AttachSpec::new(Arc::new(Tcp), Vec::new()) }.dialer_and_config().1;
     (Hub::new(HubConfig { view_interval, ..config }, Box::new(remote)).serve().0, outside)

@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use crate::cli::commands::drill;
 use crate::drill::DrillSettings;
 use crate::drill::report::verdict::DrillVerdict;
-use crate::engine::native::simulated::start_with_dial;
+use crate::engine::native::simulated::{Reachable, start_reachable};
 use crate::engine::native::{RunScript, Spec, start_replayable};
 use crate::engine::{AttachSpec, attach};
 use crate::model::exchange::{ControlReply, Precondition, RequestError};
@@ -45,7 +45,7 @@ impl Cluster {
     async fn start(seed: u64) -> Self {
         let mut spec = Spec { seed, link_delay_us: 2_000, ..Spec::new(3).real_time() };
         spec.timing.lease_reads = true;
-        let (owner, dial) = start_with_dial(&spec, VIEW_INTERVAL);
+        let Reachable { owner, owners_dial: dial, .. } = start_reachable(&spec, VIEW_INTERVAL);
         run_ok(&owner, "wait converged").await;
         Self { owner, dial }
     }

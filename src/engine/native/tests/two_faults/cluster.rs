@@ -7,10 +7,10 @@ use tokio::time::{Instant, sleep};
 
 use super::super::outside::{Outside, attach_console, run};
 use crate::engine::native::Spec;
-use crate::engine::native::simulated::start_with_dial;
-use crate::model::{Answer, ClientOutcome, ClusterView, Pace, grammar};
-use crate::raft::NodeId;
+use crate::engine::native::simulated::{Reachable, start_reachable};
+use crate::model::{Answer, ClientOutcome, ClusterView, Pace, RunEnd, grammar};
 use crate::raft::rng::Rng;
+use crate::raft::{NodeId, Term};
 use crate::server::Timing;
 use crate::session::Session;
 use crate::support::fault_pairs::Fault;
@@ -43,6 +43,12 @@ impl Situation {
         self.faults.iter().all(|fault| fault.stops() != Some(member))
     }
 
+    /// Returns how the process of a member ends if it is to be killed. From outside, all ways look the same.
+    pub(super) const fn end_of(&self, member: u64) -> RunEnd {
+        let ends = [RunEnd::Kill, RunEnd::Shutdown, RunEnd::Halt];
+        ends[(self.seed / 3_u64.pow(member as u32 - 1) % 3) as usize]
+    }
+
     pub(super) fn is_in_sight(&self, member: u64) -> bool {
         self.runs(member) && !self.faults.contains(&Fault::Hide(member))
     }
@@ -73,6 +79,8 @@ pub(super) struct Cluster {
     pub owner: Session,
     pub console: Session,
     outside: Arc<Mutex<Outside>>,
+    /// The terms that began because a leader handed over before its shutdown.
+    pub handovers: Vec<Term>,
     standing: Vec<Fault>,
     origin: Instant,
 }
@@ -82,7 +90,7 @@ impl Cluster {
     pub(super) async fn start(situation: &Situation) -> Self {
         let names: Vec<_> = situation.members().map(|member| format!("n{member}")).collect();
         let origin = Instant::now();
-        let (owner, dial) = start_with_dial(&spec(situation), VIEW_INTERVAL);
+        let Reachable { owner, dial, .. } = start_reachable(&spec(situation), VIEW_INTERVAL);
 
         run(&owner, "wait converged").await;
         if owner.latest().leader().is_some_and(|leader| leader.id != NodeId(1)) {
@@ -99,7 +107,8 @@ impl Cluster {
             run(&owner, "load 4/s").await;
         }
         let (console, outside) = attach_console(&names, dial, Rng::new(situation.seed), VIEW_INTERVAL);
-        let mut cluster = Self { situation: situation.clone(), owner, console, outside, standing: Vec::new(), origin };
+        let (handovers, standing) = (Vec::new(), Vec::new());
+        let mut cluster = Self { situation: situation.clone(), owner, console, outside, handovers, standing, origin };
 
         // A console takes what it finds in its first seconds for older than itself.
         sleep(TIME_TO_ELECT).await;
@@ -116,10 +125,31 @@ impl Cluster {
     }
 
     pub(super) async fn begin(&mut self, fault: Fault) {
+        if let Fault::Kill(member) = fault {
+            let end = self.situation.end_of(member);
+            if end == RunEnd::Shutdown {
+                self.hand_over(NodeId(member)).await;
+            }
+            lock(&self.outside).end_run(member as usize - 1, end);
+        }
         self.standing.push(fault);
         self.tell_links();
         if let Some(line) = injection(fault) {
             run(&self.owner, &line).await;
+        }
+    }
+
+    /// Has a member pass on its leadership, if it leads and the faults allow that.
+    async fn hand_over(&mut self, member: NodeId) {
+        let view = self.owner.latest();
+        let Some(term) = view.leader().filter(|leader| leader.id == member).and_then(|leader| leader.term) else {
+            return;
+        };
+        for successor in view.nodes.iter().filter(|node| node.id != member) {
+            let transfer = grammar::parse(&format!("transfer {}", successor.id)).expect("the line should be valid");
+            if self.owner.request(transfer, Some(TIME_TO_ELECT)).await.is_ok_and(|answer| answer.is_ok()) {
+                return self.handovers.push(term.next());
+            }
         }
     }
 

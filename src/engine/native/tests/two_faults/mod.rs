@@ -10,7 +10,7 @@ mod young_faults;
 
 use self::cluster::{Cluster, Situation};
 use crate::raft::rng::Rng;
-use crate::support::fault_pairs;
+use crate::support::fault_pairs::{self, Fault};
 use crate::support::incidents::Tally;
 use crate::util::sweep::sweep;
 
@@ -58,6 +58,16 @@ fn console_is_right_about_each_even_pair_of_faults_of_three_voters() {
 #[test]
 fn console_is_right_about_each_odd_pair_of_faults_of_three_voters() {
     try_half_of_the_pairs(1);
+}
+
+#[test]
+fn console_is_right_about_each_way_in_which_two_runs_can_end() {
+    // The seed decides how each member's run ends.
+    let situation = |seed: u64| {
+        let faults = if seed < 9 { [Fault::Kill(1), Fault::Kill(2)] } else { [Fault::Kill(2), Fault::Kill(1)] };
+        Situation { voters: 3, learners: 0, faults: faults.to_vec(), seed }
+    };
+    try_all((1..=18).map(situation), sweep(18, 1));
 }
 
 #[test]

@@ -2,12 +2,14 @@
 
 use tokio::time::sleep;
 
-use super::cluster::{Cluster, TIME_TO_SHOW};
+use super::cluster::{Cluster, Situation, TIME_TO_SHOW};
+use crate::diagnosis::outage_causes::leader_after;
 use crate::diagnosis::{Kind, Reason, outage_cause};
 use crate::model::Incident;
 use crate::model::kind::Role;
 use crate::support::fault_pairs::Fault;
 use crate::support::incidents::Tally;
+use crate::util::time::ClusterDuration;
 
 /// Returns the records about members and links. Those of risks, such as frequent restarts, are left out.
 fn records(cluster: &Cluster) -> Vec<Incident> {
@@ -43,13 +45,54 @@ fn have_own_faults(records: &[Incident], faults: &[Fault]) -> bool {
     })
 }
 
+fn describe(situation: &Situation, records: &[Incident], step: &str) -> String {
+    let lines: Vec<_> =
+        records.iter().map(|it| format!("  {:?} to {:?}: {}", it.began, it.ended, it.describe())).collect();
+    format!("{situation:?}, {step}\n{}", lines.join("\n"))
+}
+
+fn compare_run_ends(cluster: &Cluster, records: &[Incident], tally: &mut Tally) {
+    let situation = &cluster.situation;
+    for member in situation.members() {
+        let done = situation.faults.contains(&Fault::Kill(member)).then(|| situation.end_of(member));
+        let told: Vec<_> = records.iter().filter(|it| it.members[0].0 == member).filter_map(|it| it.run_end).collect();
+        tally.check("an incident says how the member's run ended", told == done.as_slice(), || {
+            describe(situation, records, &format!("n{member} ended by {done:?}"))
+        });
+    }
+}
+
+fn compare_outages(cluster: &Cluster, records: &[Incident], tally: &mut Tally) {
+    let past = &cluster.view().history;
+    let context = |step: &str| describe(&cluster.situation, records, step);
+    tally.check("each handover is known as one", past.transfers == cluster.handovers, || {
+        context(&format!("handovers {:?}, known {:?}", cluster.handovers, past.transfers))
+    });
+
+    for outage in &past.interruptions {
+        let cause = outage_cause(past, outage);
+        let context = || context(&format!("the outage from {:?} to {:?}: {cause}", outage.began, outage.ended));
+        let is_handover = matches!(cause, Reason::HandedOver { .. });
+        let is_named = is_handover || matches!(cause, Reason::Incidents { .. }) || !cause.problems().is_empty();
+        tally.check("the cause of an outage names a fault", is_named, context);
+
+        let is_elected_by_handover =
+            leader_after(past, outage).is_some_and(|led| cluster.handovers.contains(&led.term));
+        tally.check("only a handover is called one", is_handover == is_elected_by_handover, context);
+    }
+
+    // Faults begin and end seconds apart, so a shorter time between two outages was no recovery.
+    for [one, next] in past.interruptions.array_windows() {
+        let is_apart = one.ended.is_some_and(|ended| next.began.since(ended) > ClusterDuration::from_secs(1));
+        tally.check("no outage is split in two", is_apart, || {
+            context(&format!("{:?} to {:?}, and {:?} to {:?}", one.began, one.ended, next.began, next.ended))
+        });
+    }
+}
+
 pub(super) async fn repair_one_by_one(cluster: &mut Cluster, tally: &mut Tally) {
     let situation = cluster.situation.clone();
-    let context = |records: &[Incident], step: &str| {
-        let lines: Vec<_> =
-            records.iter().map(|it| format!("  {:?} to {:?}: {}", it.began, it.ended, it.text)).collect();
-        format!("{situation:?}, {step}\n{}", lines.join("\n"))
-    };
+    let context = |records: &[Incident], step: &str| describe(&situation, records, step);
 
     let mut repaired = Vec::new();
     for next in situation.faults.iter().rev() {
@@ -69,15 +112,9 @@ pub(super) async fn repair_one_by_one(cluster: &mut Cluster, tally: &mut Tally) 
     tally.check("no fault is recorded twice", have_own_faults(&all, &situation.faults), || context(&all, "in the end"));
 
     // The console cannot name the fault of a member that it cannot see.
-    let past = &cluster.view().history;
-    for outage in past.interruptions.iter().filter(|_| !situation.faults.iter().any(|it| matches!(it, Fault::Hide(_))))
-    {
-        let cause = outage_cause(past, outage);
-        let is_named =
-            matches!(cause, Reason::Incidents { .. } | Reason::HandedOver { .. }) || !cause.problems().is_empty();
-        tally.check("the cause of an outage names a fault", is_named, || {
-            context(&all, &format!("the outage from {:?} to {:?}: {cause}", outage.began, outage.ended))
-        });
+    if !situation.faults.iter().any(|it| matches!(it, Fault::Hide(_))) {
+        compare_run_ends(cluster, &all, tally);
+        compare_outages(cluster, &all, tally);
     }
 
     // A figure must stay below its limit for a minute.
