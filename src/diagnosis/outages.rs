@@ -186,7 +186,14 @@ impl OutageTracker {
             let is_unreachable = view.node(old.id).is_some_and(|node| node.failure().is_some());
             view.nodes.iter().any(|node| node.term > old.term) && (is_unreachable || self.is_failover(old.contact_at))
         });
-        let estimate = lost.map_or(reported_at, |leader| leader.contact_at.min(reported_at));
+        let mut estimate = lost.map_or(reported_at, |leader| leader.contact_at.min(reported_at));
+
+        // A polled leader looks healthy until it steps down, up to two timeouts after it lost its followers.
+        if view.lacks(Feature::Events)
+            && let Some(lost_at) = majority_lost_at(&evidence)
+        {
+            estimate = lost_at.clamp(estimate.saturating_sub(2 * evidence.max_election_timeout), estimate);
+        }
         if past.ongoing_outage().is_none() {
             let from = leader.map_or(estimate, |leader| leader.seen.min(estimate));
             let faults = past.faults().filter(|fault| !is_attached && fault.ended.is_none());
@@ -320,6 +327,12 @@ fn opened(began: ClusterTime, view: &ClusterView) -> Interruption {
 
 fn last_end(past: &ClusterHistory) -> ClusterTime {
     past.interruptions.iter().rev().find_map(|outage| outage.ended).unwrap_or_default()
+}
+
+/// Returns the last sign of life of any absent voter, if the others are no majority.
+fn majority_lost_at(evidence: &Evidence<'_>) -> Option<ClusterTime> {
+    let absent = evidence.absent_majority()?;
+    absent.iter().filter_map(|(id, _)| evidence.last_contact_at(evidence.view.node(*id)?)).max()
 }
 
 /// Whether a former leader has stopped, or has dropped out of the cluster.

@@ -159,7 +159,7 @@ fn verdict_from_reports(evidence: &Evidence<'_>) -> Verdict {
     // Treat an unknown waiting time as zero. This cannot make the cluster look healthy, because
     // `Idle` and `Ok` need further evidence below.
     let waited = evidence.uncommitted_for().unwrap_or_default();
-    let has_leader = evidence.commit_source().is_some();
+    let has_leader = evidence.commit_source().is_some_and(|source| !is_given_up(evidence, source));
     let leaderless = since.unwrap_or_default();
     let max_election_timeout = evidence.max_election_timeout;
     if !evidence.could_commit()
@@ -205,6 +205,14 @@ fn verdict_from_reports(evidence: &Evidence<'_>) -> Verdict {
         }
         _ => Verdict::Ok { per_second, latency: vitals.apply_latency },
     }
+}
+
+/// Whether both the console and the members that it still reaches have lost a leader whose last
+/// report is recent.
+fn is_given_up(evidence: &Evidence<'_>, leader: &NodeView) -> bool {
+    leader.failure().is_some()
+        && !evidence.is_followed(leader.id)
+        && evidence.reporting().any(|node| node.failure().is_none())
 }
 
 /// Returns the view as if the cluster's clock were running. This keeps the dashboard from showing a

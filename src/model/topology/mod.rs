@@ -200,9 +200,18 @@ impl<'a> Topology<'a> {
     pub(crate) fn silence(&self, node: NodeId) -> Option<ClusterDuration> {
         let leader = self.leader()?;
         let silence = leader.follower(node)?.silence?;
-        // Add the time since the leader's report, unless the leader is polled. Messages may have
-        // arrived since the last poll.
-        let since = if leader.vitals.polling.is_some() { ClusterDuration::ZERO } else { self.unheard_lag(leader) };
+
+        // Messages may have arrived since a polled leader was read.
+        if leader.vitals.polling.is_some() {
+            return Some(silence);
+        }
+
+        // The silence has gone on since the leader's report. But if the follower has reported
+        // meanwhile, it is the leader that is silent.
+        let mut since = self.unheard_lag(leader);
+        if let Some(follower) = self.view.node(node).filter(|it| self.is_reporting(it)) {
+            since = since.min(self.report_lag(follower));
+        }
         Some(silence + since)
     }
 
