@@ -52,6 +52,7 @@ pub(crate) use lost_elections::LostElections;
 pub(crate) use maintenance::{WorstFigures, describe_database, engine_warnings, unmeasured};
 pub(crate) use member_changes::MemberChanges;
 pub use no_service::NoService;
+pub use outage_causes::Cost;
 pub(crate) use outage_causes::outage_cause;
 pub(crate) use reasons::elections::WARNING_WINDOW;
 pub use reasons::next_step::NextStep;

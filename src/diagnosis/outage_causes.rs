@@ -18,12 +18,32 @@ use crate::util::time::{ClusterDuration, ClusterTime};
 /// By how much the beginning of an incident can be dated too late. Probes are sent once in this time.
 const DATING_ERROR: ClusterDuration = ClusterDuration::from_secs(1);
 
+/// What some incidents have cost a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cost {
+    /// The other voters were no majority.
+    Majority,
+    /// The leader stopped working, or was replaced.
+    Leader,
+    /// The leader stayed, but it or every majority was slow.
+    Time,
+}
+
+impl Cost {
+    pub(super) const fn words(self) -> &'static str {
+        match self {
+            Self::Majority => "no majority was left",
+            Self::Leader => "the leader was lost",
+            Self::Time => "writes waited",
+        }
+    }
+}
+
 /// The incidents that an outage is due to.
 pub(crate) struct Culprits<'a> {
-    /// In the order of their beginnings.
+    /// In the order of their beginnings. Alarms that only repeat one of them come last.
     pub incidents: Vec<&'a Incident>,
-    /// Whether they left no majority. Otherwise they concern only the leader.
-    pub cost_majority: bool,
+    pub cost: Cost,
 }
 
 /// Whether an incident can keep a member from leading.
@@ -55,31 +75,56 @@ pub(crate) fn leader_after<'a>(past: &'a ClusterHistory, outage: &Interruption) 
     past.leaders.iter().rfind(|led| led.since > outage.began && led.since <= until)
 }
 
+/// Whether the voters without any of these incidents are no majority. A link or a partition counts as
+/// one member, because the others may go on.
+fn leave_no_majority(incidents: &[&Incident], view: &ClusterView) -> bool {
+    let affected: BTreeSet<NodeId> = incidents.iter().filter_map(|it| it.members.first().copied()).collect();
+    view.knows_voters() && !view.members.is_majority(|voter| !affected.contains(&voter))
+}
+
 pub(crate) fn culprits<'a>(past: &'a ClusterHistory, outage: &Interruption) -> Culprits<'a> {
     let end = outage.ended.unwrap_or(ClusterTime::MAX);
-    let mut incidents: Vec<_> = past.incidents.iter().filter(|it| impairs(it)).collect();
-    incidents.retain(|it| it.ended.is_none_or(|ended| ended >= outage.began));
-    incidents.sort_by_key(|it| it.began);
+    let mut overlapping: Vec<_> = past.incidents.iter().collect();
+    overlapping.retain(|it| it.ended.is_none_or(|ended| ended >= outage.began));
+    overlapping.retain(|it| it.began.saturating_sub(DATING_ERROR) <= end);
+    overlapping.sort_by_key(|it| it.began);
+    let impairing: Vec<_> = overlapping.iter().copied().filter(|it| impairs(it)).collect();
 
-    // A link is filed under one of its ends, and so counts as one member.
-    let mut disabling = incidents.clone();
-    disabling.retain(|it| disables(it) && it.began <= end);
-    let disabled: BTreeSet<NodeId> = disabling.iter().flat_map(|it| it.members.iter().copied()).collect();
-    if outage.view.knows_voters() && !outage.view.members.is_majority(|voter| !disabled.contains(&voter)) {
-        return Culprits { incidents: disabling, cost_majority: true };
+    let disabling: Vec<_> = impairing.iter().copied().filter(|it| disables(it) && it.began <= end).collect();
+    if leave_no_majority(&disabling, &outage.view) {
+        return Culprits { incidents: disabling, cost: Cost::Majority };
     }
 
     // The other members' faults had no part in a failover.
     let leader = leader_before(past, outage).map(|led| led.leader);
+    let mut incidents = impairing.clone();
     incidents.retain(|it| leader.is_some_and(|leader| it.members.contains(&leader)));
-    incidents.retain(|it| it.began.saturating_sub(DATING_ERROR) <= end);
-    Culprits { incidents, cost_majority: false }
+    let is_replaced = outage.elected.is_some() || leader_after(past, outage).is_some();
+    if is_replaced || incidents.iter().any(|it| disables(it)) {
+        return Culprits { incidents, cost: Cost::Leader };
+    }
+
+    // A leader waits for slow followers only if it needs one of them.
+    if leave_no_majority(&impairing, &outage.view) {
+        incidents = impairing;
+    }
+
+    // A node raises an alarm of its own about a disk that has become slow.
+    let slow_disks: Vec<_> = incidents.iter().copied().filter(|it| it.finding() == Some(Kind::SlowDisk)).collect();
+    for alarm in overlapping.into_iter().filter(|it| it.finding() == Some(Kind::DiskAlarm)) {
+        if slow_disks.iter().any(|disk| disk.members == alarm.members && disk.began <= alarm.began) {
+            incidents.push(alarm);
+        }
+    }
+    Culprits { incidents, cost: Cost::Time }
 }
 
 /// Returns what caused an outage.
 pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reason {
-    let Culprits { incidents, cost_majority } = culprits(past, outage);
-    if !cost_majority && let Some(handover) = handover(past, outage) {
+    let Culprits { mut incidents, cost } = culprits(past, outage);
+    if cost != Cost::Majority
+        && let Some(handover) = handover(past, outage)
+    {
         return handover;
     }
 
@@ -89,12 +134,15 @@ pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reas
         return seen;
     }
 
-    // The view has the error with which the leader was lost. Only the leader's journal knows more.
-    let has_journal = incidents.iter().any(|it| it.run_end.is_some());
-    if !cost_majority && !has_journal && matches!(&seen, Reason::LeaderLost { problems, .. } if !problems.is_empty()) {
+    // The view has the error with which the leader was lost. Only its return can tell more.
+    let is_told_later = incidents.iter().any(|it| it.run_end.is_some() || it.is_same_process);
+    let has_error = matches!(&seen, Reason::LeaderLost { problems, .. } if !problems.is_empty());
+    if cost == Cost::Leader && has_error && !is_told_later {
         return seen;
     }
-    Reason::Incidents { cost_majority, texts: incidents.into_iter().map(Incident::describe).collect() }
+
+    incidents.retain(|it| impairs(it));
+    Reason::Incidents { cost, texts: incidents.into_iter().map(Incident::describe).collect() }
 }
 
 fn handover(past: &ClusterHistory, outage: &Interruption) -> Option<Reason> {

@@ -162,6 +162,16 @@ pub struct Ending {
     pub bound: Bound,
     /// Whether the member came back as a new process.
     pub is_restart: bool,
+    /// Whether it is known to be the same process. Both are false if the engine does not tell.
+    #[serde(skip)]
+    pub is_same_process: bool,
+}
+
+impl Ending {
+    /// Returns an ending that says nothing about the member's process.
+    pub(crate) const fn after(lasted: ClusterDuration, bound: Bound) -> Self {
+        Self { lasted, bound, is_restart: false, is_same_process: false }
+    }
 }
 
 /// The duration of a write outage and of its phases, in cluster time.

@@ -115,6 +115,9 @@ impl HasFacts for ClusterEventKind {
         if let Self::RunState { run_state, .. } = self {
             carrier.within(1, [run_state]);
         }
+        if let Self::Finding { ending: Some(ending), .. } = self {
+            carrier.field(2, &mut ending.is_same_process);
+        }
     }
 }
 

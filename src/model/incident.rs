@@ -71,13 +71,26 @@ pub struct Incident {
     pub bound: Bound,
     /// Whether it ended with a new process.
     pub is_restart: bool,
+    /// Whether the process that had stopped responding is known to have gone on.
+    pub is_same_process: bool,
     /// How the member's run ended, if its journal has said so.
     pub run_end: Option<RunEnd>,
 }
 
 impl Incident {
     pub(crate) const fn new(members: Vec<NodeId>, kind: FaultKind, text: String, began: ClusterTime) -> Self {
-        Self { members, kind, text, began, ended: None, bound: Bound::Exact, is_restart: false, run_end: None }
+        let (is_restart, is_same_process) = (false, false);
+        Self {
+            members,
+            kind,
+            text,
+            began,
+            ended: None,
+            bound: Bound::Exact,
+            is_restart,
+            is_same_process,
+            run_end: None,
+        }
     }
 
     /// Returns the kind of finding, unless the fault was injected.
@@ -94,6 +107,9 @@ impl Incident {
     pub(crate) fn describe(&self) -> String {
         match (self.run_end, self.members.first()) {
             (Some(end), Some(member)) => format!("{member} {}, then restarted", end.words()),
+            (None, Some(member)) if self.is_same_process => {
+                format!("{member} was frozen or cut off: it stopped responding, and went on without a restart")
+            }
             _ if self.is_restart => format!("{}, then restarted", self.text),
             _ => self.text.clone(),
         }

@@ -432,7 +432,7 @@ fn a_saved_incident_agrees_with_the_report_of_its_logs() {
         for member in serde_json::from_str::<Value>(&json).unwrap()["members"].as_array().unwrap() {
             for downtime in member["downtimes"].as_array().unwrap() {
                 let start = format!("| {} |", shown(&downtime["from"]));
-                let name = format!("| {} ", member["name"].as_str().unwrap());
+                let name = format!(") {} ", member["name"].as_str().unwrap());
                 assert!(
                     report.lines().any(|row| row.starts_with(&start) && row.contains(&name)),
                     "{downtime}\n{report}"

@@ -71,5 +71,5 @@ fn an_export_of_logs_ends_a_downtime_with_the_complaints_about_it() {
     }
     run(&["logs", directory.path().to_str().unwrap(), "--save", saved.to_str().unwrap()]);
     let page = markdown::page(Recording::open(&saved).unwrap().recording, Grammar::default());
-    assert!(page.contains("| replaced3 unreachable |") && !page.contains("| until the end |"), "{page}");
+    assert!(page.contains("| (1) replaced3 unreachable |") && !page.contains("| until the end |"), "{page}");
 }

@@ -338,13 +338,13 @@ impl IncidentTracker {
 
         let member = subject.members().first().copied();
         let process = member.and_then(|id| self.process_of(evidence, view.node(id)?));
-        if open.sign.kind == Kind::Unreachable
+        let is_same_process = open.sign.kind == Kind::Unreachable
             && open.sign.bound == Bound::Exact
-            && matches!(process, Some((_, Some(_))))
-        {
+            && matches!(process, Some((_, Some(_))));
+        if is_same_process {
             text += "; it is the same process";
         }
-        let ending = Ending { lasted, bound: *bound, is_restart: false };
+        let ending = Ending { is_same_process, ..Ending::after(lasted, *bound) };
         self.emit(ended.max(*began), last_line(member, open.sign.kind, text, ending));
     }
 
@@ -353,7 +353,7 @@ impl IncidentTracker {
         if evidence.view.session.hosting != Hosting::InProcess {
             let lasted = started.since(sign.began);
             let text = sign.bound.ending(&format!("{node} restarts"), lasted);
-            let ending = Ending { lasted, bound: sign.bound, is_restart: true };
+            let ending = Ending { is_restart: true, ..Ending::after(lasted, sign.bound) };
             self.emit(started, last_line(Some(node), sign.kind, text, ending));
         }
     }

@@ -119,8 +119,7 @@ fn change_run_state(
         let lasted = event.at.since(open.began);
         if *run_state == RunState::Running && matches!(kind, Kind::Unreachable | Kind::Paused | Kind::Sealed) {
             let text = Bound::Exact.ending(&kind.row().ended.replace("{}", &node.to_string()), lasted);
-            let kind =
-                super::last_line(Some(node), kind, text, Ending { lasted, bound: Bound::Exact, is_restart: false });
+            let kind = super::last_line(Some(node), kind, text, Ending::after(lasted, Bound::Exact));
             ending = Some(ClusterEvent { kind, ..event.clone() });
         }
         if !is_shown_by_views(view, kind) {
@@ -159,6 +158,7 @@ fn add_finding(view: &ClusterView, event: &ClusterEvent, all: &mut Vec<Incident>
     incident.ended = Some(event.at);
     incident.bound = ending.bound;
     incident.is_restart = ending.is_restart;
+    incident.is_same_process = ending.is_same_process;
     if let Some(known) = known {
         *known = Incident { text: std::mem::take(&mut known.text), run_end: known.run_end, ..incident };
     } else {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::diagnosis::outage_causes::Cost;
 use crate::diagnosis::verdict::Verdict;
 use crate::diagnosis::{Kind, Subject};
 use crate::model::{AlarmKind, Cause, ConnectFailure, DatabaseSize, LinkRule, LoggedOutage, OutagePhases, RefusalCode};
@@ -465,9 +466,9 @@ pub enum Reason {
     },
     /// The servers' logs show a period without a leader.
     LoggedOutage(LoggedOutage),
-    /// The cause of a past outage was these incidents. They cost the majority, or else the leader.
+    /// The cause of a past outage was these incidents.
     Incidents {
-        cost_majority: bool,
+        cost: Cost,
         texts: Vec<String>,
     },
     /// The cause of a past outage was a planned change of leader.

@@ -116,8 +116,41 @@ fn slow_failover_is_not_blamed_on_the_followers_of_the_dead_leader() {
     assert!(why.contains("the leader was lost: n3 does not respond"), "{why}");
 }
 
+#[test]
+fn writes_do_not_work_under_a_dead_leader_whose_report_is_still_fresh() {
+    let mut view = with_n3_refusing(attached(), Duration::from_millis(100));
+    for node in view.nodes.iter_mut().filter(|node| node.id.0 != 3) {
+        node.leader = None;
+    }
+    assert!(!crate::diagnosis::verdict(&view).is_healthy());
+}
+
+#[test]
+fn follower_that_reports_is_not_silent_because_its_leader_is() {
+    let mut view = attached();
+    for node in &mut view.nodes {
+        let silence = Duration::from_millis(if node.id.0 == 3 { 900 } else { 0 });
+        node.connection.as_mut().unwrap().age = Some(silence);
+        node.vitals.since_leader = Some(ClusterDuration::from_millis(900).saturating_sub(view.pace.to_cluster(silence)));
+    }
+    for follower in view.nodes.iter().filter(|node| node.id.0 != 3) {
+        assert_eq!(crate::diagnosis::presence(&view, follower), crate::diagnosis::Presence::Up);
+    }
+}
+
 /// Returns the cause of an outage from 10 s to 12 s among five voters, in which n1 took over from n3.
 fn cause_among(incidents: &[(u64, Kind, u64, Option<u64>)], is_transfer: bool) -> String {
+    cause_with(incidents, if is_transfer { Leadership::HandedOver } else { Leadership::Lost })
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Leadership {
+    Kept,
+    Lost,
+    HandedOver,
+}
+
+fn cause_with(incidents: &[(u64, Kind, u64, Option<u64>)], leadership: Leadership) -> String {
     let at = ClusterTime::from_secs;
     let incident = |(member, kind, began, ended): &(u64, Kind, u64, Option<u64>)| {
         let text = format!("n{member} {}", kind.name());
@@ -128,8 +161,8 @@ fn cause_among(incidents: &[(u64, Kind, u64, Option<u64>)], is_transfer: bool) -
     };
     let led = |leader, term, since| PastLeader { leader: NodeId(leader), term: Term(term), since: at(since) };
     let past = ClusterHistory {
-        leaders: vec![led(3, 7, 1), led(1, 8, 12)],
-        transfers: if is_transfer { vec![Term(8)] } else { Vec::new() },
+        leaders: if leadership == Leadership::Kept { vec![led(3, 7, 1)] } else { vec![led(3, 7, 1), led(1, 8, 12)] },
+        transfers: if leadership == Leadership::HandedOver { vec![Term(8)] } else { Vec::new() },
         incidents: incidents.iter().map(incident).collect(),
         ..ClusterHistory::default()
     };
@@ -161,6 +194,21 @@ fn cause_is_the_incidents_that_cost_the_leader_or_the_majority() {
     for third in [(5, Kind::LinkDown, 5, Some(9)), (5, Kind::LinkDown, 20, None), (5, Kind::SlowDisk, 5, None)] {
         assert_eq!(cause_among(&[leader, others[0], third], false), lost, "{third:?}");
     }
+}
+
+#[test]
+fn leader_that_stayed_is_not_called_lost() {
+    let slow = |member| (member, Kind::SlowDisk, 9, Some(20));
+    let (down, alarm) = ((5, Kind::Unreachable, 2, None), (3, Kind::DiskAlarm, 11, Some(12)));
+    for (incidents, cause) in [
+        (vec![slow(3), alarm], "writes waited: n3 slow-disk"),
+        (vec![slow(3), slow(4)], "writes waited: n3 slow-disk"),
+        (vec![slow(3), slow(4), slow(5)], "writes waited: n3 slow-disk; n4 slow-disk; n5 slow-disk"),
+        (vec![slow(2), slow(4), down], "writes waited: n5 unreachable; n2 slow-disk; n4 slow-disk"),
+    ] {
+        assert_eq!(cause_with(&incidents, Leadership::Kept), cause);
+    }
+    assert_eq!(cause_with(&[slow(3), slow(4), slow(5)], Leadership::Lost), "the leader was lost: n3 slow-disk");
 }
 
 #[test]

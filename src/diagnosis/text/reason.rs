@@ -597,8 +597,7 @@ impl fmt::Display for Reason {
             Self::LoggedOutage(outage) => {
                 write!(f, "{}: {}", crate::model::narrate::describe_leaderless(outage.at_least), outage.cause)
             }
-            Self::Incidents { cost_majority: true, texts } => write!(f, "no majority was left: {}", texts.join("; ")),
-            Self::Incidents { texts, .. } => write!(f, "the leader was lost: {}", texts.join("; ")),
+            Self::Incidents { cost, texts } => write!(f, "{}: {}", cost.words(), texts.join("; ")),
             Self::HandedOver { from, to } => write!(f, "{from} handed its leadership over to {to}"),
             Self::LeaderLost { leader, problems } if problems.is_empty() => write!(f, "{leader} lost its leadership"),
             Self::LeaderLost { problems, .. } => write!(f, "the leader was lost{}", problem_suffix(problems)),

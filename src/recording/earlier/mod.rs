@@ -191,7 +191,7 @@ fn ending(kind: &str, text: &str, lasted: ClusterDuration) -> Ending {
         bounds.into_iter().find(|(words, _)| length.starts_with(words)).map_or(Bound::Exact, |(_, bound)| bound);
 
     let is_run_state = Kind::named(kind).is_some_and(|kind| kind.is(Trait::RunState));
-    Ending { lasted, bound, is_restart: is_run_state && text.contains(" restarts") }
+    Ending { is_restart: is_run_state && text.contains(" restarts"), ..Ending::after(lasted, bound) }
 }
 
 /// Stands between the command and the result in an answer. A key or a value can contain it too.
@@ -229,7 +229,7 @@ mod tests {
             ("restarts", "n2 restarts no more after 3s", Bound::Exact, false),
         ] {
             let lasted = ClusterDuration::from_secs(3);
-            assert_eq!(ending(kind, text, lasted), Ending { lasted, bound, is_restart }, "{text}");
+            assert_eq!(ending(kind, text, lasted), Ending { is_restart, ..Ending::after(lasted, bound) }, "{text}");
         }
     }
 

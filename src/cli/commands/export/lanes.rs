@@ -3,8 +3,9 @@
 
 use serde::Serialize;
 
+use crate::model::kind::Role;
 use crate::model::narrate::describe_leaderless;
-use crate::model::{ClusterView, EngineInfo, Hosting, Incident, Interruption, Pace};
+use crate::model::{ClusterView, EngineInfo, Hosting, Incident, Interruption, Pace, RunEnd};
 use crate::util::time::{ClusterTime, UnixTime};
 
 /// Whether times are shown as times of day. A demo's are those of its own clock, as on the dashboard.
@@ -20,9 +21,24 @@ pub(super) struct WriteSpan {
     per_second: f32,
 }
 
+/// An incident with the number that its row and its bar share.
+#[derive(Clone, Copy)]
+pub(super) struct Numbered<'a> {
+    pub number: usize,
+    pub incident: &'a Incident,
+}
+
+/// Numbers the incidents in the order of their beginnings.
+pub(super) fn numbered(view: &ClusterView) -> impl Iterator<Item = Numbered<'_>> {
+    let mut incidents: Vec<_> = view.history.incidents.iter().collect();
+    incidents.sort_by_key(|incident| incident.began);
+    incidents.into_iter().zip(1..).map(|(incident, number)| Numbered { number, incident })
+}
+
 /// An incident, which is drawn in the lane of each of its members.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct IncidentSpan {
+    number: usize,
     from: ClusterTime,
     to: Option<ClusterTime>,
     text: String,
@@ -31,12 +47,23 @@ pub(super) struct IncidentSpan {
     members: Vec<String>,
 }
 
-impl IncidentSpan {
-    pub(super) fn of(incident: &Incident) -> Self {
+/// Returns the bars of the incidents. A risk, such as an expiring certificate, has only its row.
+pub(super) fn incidents(view: &ClusterView) -> Vec<IncidentSpan> {
+    let mut spans = Vec::new();
+    for Numbered { number, incident } in numbered(view) {
+        let label = match (incident.run_end, incident.finding()) {
+            (_, Some(kind)) if kind.row().role == Role::Risk => continue,
+            (Some(RunEnd::Shutdown), _) => "shut down".to_owned(),
+            (Some(RunEnd::Halt), _) => "halted".to_owned(),
+            (Some(RunEnd::Kill), _) => "killed".to_owned(),
+            (None, Some(kind)) => kind.name().replace('-', " "),
+            (None, None) => incident.text.clone(),
+        };
         let members = incident.members.iter().map(ToString::to_string).collect();
-        let label = incident.finding().map_or_else(|| incident.text.clone(), |kind| kind.name().replace('-', " "));
-        Self { from: incident.began, to: incident.ended, text: incident.describe(), label, members }
+        let (from, to) = (incident.began, incident.ended);
+        spans.push(IncidentSpan { number, from, to, text: incident.describe(), label, members });
     }
+    spans
 }
 
 /// Returns when each leadership in the history ended, or `None` if it lasts.

@@ -175,13 +175,14 @@
     return made;
   };
   // The style sheet hides a label that does not fit its box, whatever the width of the page.
-  const box = (name, look, from, to, label) => {
-    const made = make(name, `box ${look}`, make("span", "", label));
+  const box = (name, look, from, to, ...labels) => {
+    const made = make(name, `box ${look}`, ...labels.map(label => make("span", "", label)));
     Object.assign(made.style, { left: share(from), width: share(to - from) });
     return made;
   };
-  const bar = ({ from, to, look, label, title = label }) => {
-    const made = box("a", `bar ${look}`, seenAt(from), to === null ? story.lasts_ms : seenAt(to), label);
+  const bar = ({ from, to, look, number, label, title = label }) => {
+    const labels = number ? [`(${number})`, label] : [label];
+    const made = box("a", `bar ${look}`, seenAt(from), to === null ? story.lasts_ms : seenAt(to), ...labels);
     // The tables lead to the same moments, with fewer stops for the keyboard.
     return Object.assign(made, { href: `#us=${from}`, title: `${timeOf(from)} ${title}`, tabIndex: -1 });
   };
@@ -215,7 +216,7 @@
     const outages = story.outages.map(([from, to], place) => ({ from, to, look: "outage", label: story.outage_labels[place] }));
     lane("outages", ...stacked(outages));
 
-    const incident = ({ from, to, text, label }) => ({ from, to, look: "incident", label, title: text });
+    const incident = ({ from, to, text, number, label }) => ({ from, to, look: "incident", number, label, title: text });
     const ids = story.nodes.map(node => node.id);
     for (const id of ids) {
       const terms = story.leaders.flatMap(([from, leader, term], place) => leader !== id ? []

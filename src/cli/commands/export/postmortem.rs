@@ -1,11 +1,12 @@
 //! The beginning of the web page and of the Markdown: the period, its outages and its incidents.
 
-use super::lanes::has_wall_clock;
-use crate::diagnosis;
-use crate::diagnosis::outage_causes::{culprits, leader_after};
+use super::lanes::{Numbered, has_wall_clock, numbered};
+use crate::diagnosis::outage_causes::{Cost, culprits, leader_after};
+use crate::diagnosis::{self, Reason};
 use crate::drill::report::document::{Document, ListItem, Span, literal, plain, spans};
 use crate::model::narrate::describe_leaderless;
-use crate::model::{Bound, ClusterView, Incident, Interruption, Pace, VerdictKind};
+use crate::model::{Bound, ClusterView, Interruption, NodeView, Pace, VerdictKind};
+use crate::raft::NodeId;
 use crate::util::text::utc;
 use crate::util::time::{ClusterDuration, ClusterTime, UnixTime};
 use crate::util::units::{clock, counted, duration};
@@ -59,19 +60,29 @@ fn total(view: &ClusterView) -> String {
         return "No outages were observed".to_owned();
     }
     let mut length = ClusterDuration::ZERO;
+    let mut without_majority = ClusterDuration::ZERO;
     let mut bound = Bound::Exact;
     for outage in outages {
-        length += outage.ended.unwrap_or(view.now).since(outage.began);
+        let lasted = outage.ended.unwrap_or(view.now).since(outage.began);
+        length += lasted;
+        if lacked_majority(view, outage) {
+            without_majority += lasted;
+        }
         if outage.is_lower_bound || outage.logged.is_some() || outage.ended.is_none() {
             bound = Bound::AtLeast;
         }
     }
-    format!(
-        "{}, {}{} in total",
-        counted(outages.len(), "write outage", "write outages"),
-        bound.words(),
-        duration(length)
-    )
+
+    let count = counted(outages.len(), "write outage", "write outages");
+    let total = format!("{count}, {}{} in total", bound.words(), duration(length));
+    if without_majority == ClusterDuration::ZERO || without_majority == length {
+        return total;
+    }
+    format!("{total}; for {} of that, no majority was left", duration(without_majority))
+}
+
+fn lacked_majority(view: &ClusterView, outage: &Interruption) -> bool {
+    matches!(diagnosis::outage_cause(&view.history, outage), Reason::Incidents { cost: Cost::Majority, .. })
 }
 
 /// Says why outages may be missing, if they may.
@@ -104,7 +115,10 @@ fn outage_row(view: &ClusterView, outage: &Interruption) -> Vec<Span> {
     let past = &view.history;
     let (length, cause) = match &outage.logged {
         Some(logged) => (describe_leaderless(logged.at_least), logged.cause.clone()),
-        None if outage.is_lower_bound => (outage.length(view.now), diagnosis::outage_cause(past, outage).to_string()),
+        // Without a majority, the phases would count the wait for a repair as an election.
+        None if outage.is_lower_bound || lacked_majority(view, outage) => {
+            (outage.length(view.now), diagnosis::outage_cause(past, outage).to_string())
+        }
         None => (outage.outage(view.now).to_string(), diagnosis::outage_cause(past, outage).to_string()),
     };
 
@@ -121,15 +135,13 @@ fn outage_row(view: &ClusterView, outage: &Interruption) -> Vec<Span> {
 fn add_incidents(page: &mut Document, view: &ClusterView) {
     let past = &view.history;
     let blamed: Vec<_> = past.interruptions.iter().flat_map(|outage| culprits(past, outage).incidents).collect();
-    let mut incidents: Vec<_> = past.incidents.iter().collect();
-    incidents.sort_by_key(|incident| incident.began);
     let (behind, others): (Vec<_>, Vec<_>) =
-        incidents.into_iter().partition(|it| blamed.iter().any(|culprit| std::ptr::eq(*culprit, *it)));
+        numbered(view).partition(|it| blamed.iter().any(|culprit| std::ptr::eq(*culprit, it.incident)));
 
     // What an incident has cost is known only if all outages are, each with its cause.
     let is_explained = |outage: &Interruption| {
         !culprits(past, outage).incidents.is_empty()
-            || matches!(diagnosis::outage_cause(past, outage), diagnosis::Reason::HandedOver { .. })
+            || matches!(diagnosis::outage_cause(past, outage), Reason::HandedOver { .. })
     };
     let is_cost_known = gap(view).is_none() && past.interruptions.iter().all(is_explained);
     let harmless = if is_cost_known { "Incidents that cost no writes" } else { "Other incidents" };
@@ -141,10 +153,15 @@ fn add_incidents(page: &mut Document, view: &ClusterView) {
     }
 }
 
-fn incident_row(view: &ClusterView, incident: &Incident) -> Vec<Span> {
+fn incident_row(view: &ClusterView, Numbered { number, incident }: Numbered<'_>) -> Vec<Span> {
+    let is_back = |member: &NodeId| view.node(*member).is_some_and(NodeView::is_running);
     let lasted = match incident.ended {
         Some(ended) => format!("{}{}", incident.bound.words(), duration(ended.since(incident.began))),
+        // An incident is closed only once the member has kept responding for a moment.
+        None if incident.is_run_state() && incident.members.iter().all(is_back) => {
+            "until just before the end".to_owned()
+        }
         None => "until the end".to_owned(),
     };
-    spans![moment(view, incident.began), literal(lasted), plain(&incident.describe())]
+    spans![moment(view, incident.began), literal(lasted), plain(&format!("({number}) {}", incident.describe()))]
 }

@@ -298,7 +298,7 @@ impl ReplayData {
             events,
             messages,
             leaders: leaders.map(|item| (item.since, item.leader.to_string(), item.term.0)).collect(),
-            faults: past.incidents.iter().map(IncidentSpan::of).collect(),
+            faults: lanes::incidents(&last),
             postmortem: postmortem::document(&first, &last).to_html(),
             writes: lanes::writes(&last),
             leader_ends: lanes::leader_ends(&last),
