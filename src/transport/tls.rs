@@ -360,9 +360,13 @@ impl Tls {
 }
 
 /// Returns the cryptography of all TLS connections.
-#[expect(deprecated, reason = "ring lacks post-quantum key exchange, but builds far faster than aws-lc")]
 pub fn provider() -> Arc<CryptoProvider> {
-    Arc::new(crypto::ring::default_provider())
+    use crypto::aws_lc_rs::kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
+
+    // The first group is post-quantum. Its key includes one for X25519, so a peer that knows only
+    // that needs no second round trip. rustls would put P-384 next, which takes ten times as long.
+    let kx_groups = vec![X25519MLKEM768, X25519, SECP256R1, SECP384R1];
+    Arc::new(CryptoProvider { kx_groups, ..crypto::aws_lc_rs::default_provider() })
 }
 
 impl TlsState {

@@ -2,8 +2,6 @@
 //!
 //! Elections, faults and simulations use the seeded `raft::rng` instead, so that they can replay.
 
-use ring::rand::{SecureRandom as _, SystemRandom};
-
 /// Returns `N` random bytes.
 ///
 /// # Panics
@@ -11,7 +9,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 #[must_use]
 pub fn bytes<const N: usize>() -> [u8; N] {
     let mut bytes = [0; N];
-    SystemRandom::new().fill(&mut bytes).expect("the operating system provides random bytes");
+    getrandom::fill(&mut bytes).expect("the operating system provides random bytes");
     bytes
 }
 

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use data_encoding::{BASE32_NOPAD, BASE64URL_NOPAD};
-use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::Value;
 
 use crate::engine::login::{ClientPort, ClientProfile, LoginFiles, Lookup, UserKey, any_url_needs_tls};

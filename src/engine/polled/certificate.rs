@@ -128,6 +128,6 @@ impl ServerCertVerifier for Inspector {
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        super::tls::algorithms::ALGORITHMS.supported_schemes()
+        crate::transport::tls::provider().signature_verification_algorithms.supported_schemes()
     }
 }

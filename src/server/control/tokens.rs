@@ -20,8 +20,8 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use aws_lc_rs::hmac;
 use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
-use ring::hmac;
 
 use super::protocol::NAME_BYTES_MAX;
 use crate::model::operation::Access;

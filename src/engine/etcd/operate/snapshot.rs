@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use std::os::unix::fs::FileExt as _;
 use std::time::Duration;
 
+use aws_lc_rs::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use prost::Message as _;
-use ring::digest::{Context, SHA256, SHA256_OUTPUT_LEN};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::EtcdError;
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn only_a_complete_and_unchanged_snapshot_is_verified() {
-        let whole = [&[7; 100], ring::digest::digest(&SHA256, &[7; 100]).as_ref()].concat();
+        let whole = [&[7; 100], aws_lc_rs::digest::digest(&SHA256, &[7; 100]).as_ref()].concat();
         let verify = |bytes: &[u8], piece| {
             let mut checksum = Checksum::new();
             bytes.chunks(piece).for_each(|piece| checksum.update(piece));

@@ -1,6 +1,5 @@
 //! The TLS 1.2 and 1.3 client for external engines. It verifies servers by host name.
 
-pub(super) mod algorithms;
 mod chain;
 mod inspection;
 mod names;
@@ -15,8 +14,9 @@ use std::sync::{Arc, OnceLock};
 
 use rustls::client::ResolvesClientCert;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::pki_types::{ServerName, UnixTime};
-use rustls::sign::CertifiedKey;
+use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use rustls::pki_types::{PrivateKeyDer, ServerName, UnixTime};
+use rustls::sign::{CertifiedKey, SigningKey};
 use rustls::{ClientConfig, InconsistentKeys, SignatureScheme};
 use tokio_rustls::TlsConnector;
 
@@ -165,17 +165,23 @@ fn has_expired(own: &CertifiedKey) -> bool {
 fn client_config(verifier: Arc<dyn ServerCertVerifier>) -> ClientConfig {
     ClientConfig::builder_with_provider(tls::provider())
         .with_safe_default_protocol_versions()
-        .expect("ring supports the default versions")
+        .expect("the provider supports the default versions")
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_no_client_auth()
+}
+
+/// Loads a key in PKCS#8, PKCS#1 or SEC1 form. Like Go, it does not rely on the PEM label.
+fn signing_key(der: &[u8]) -> Option<Arc<dyn SigningKey>> {
+    let forms = [PrivateKeyDer::Pkcs8(der.into()), PrivateKeyDer::Pkcs1(der.into()), PrivateKeyDer::Sec1(der.into())];
+    forms.iter().find_map(|key| any_supported_type(key).ok())
 }
 
 fn load_identity(cert: &Path, key: &Path) -> Result<Arc<CertifiedKey>, TlsError> {
     let pem = secrets::read_external(key).map_err(|source| TlsError::Read { path: key.into(), source })?;
     let der = tls::parse_key(key, pem.as_bytes())?;
     let chain = tls::read_certificates(cert)?;
-    let signer = algorithms::signing_key(der.secret_der()).ok_or_else(|| TlsError::Read {
+    let signer = signing_key(der.secret_der()).ok_or_else(|| TlsError::Read {
         path: key.into(),
         source: std::io::Error::other(reasons::client_key(&chain[0])),
     })?;

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 
 use rustls::{AlertDescription, CertificateError, Error};
 use x509_parser::parse_x509_certificate;
@@ -13,13 +14,11 @@ use crate::engine::polled::reading::SourceError;
 use crate::model::{Cause, ConnectFailure};
 use crate::util::text::sanitize_str;
 
-const KEYS: &str = "ECDSA P-256, P-384 or P-521, Ed25519, or RSA with 2048 to 4096 bits";
+const KEYS: &str = "ECDSA P-256, P-384 or P-521, Ed25519, or RSA with 2048 to 8192 bits";
 const PIN: &str = "pass the server's own certificate as --tls-ca";
 const SKIP: &str = "pass --tls-skip-verify";
 
-/// The largest RSA keys with which ring verifies and signs.
-const VERIFYING_BITS_MAX: usize = 8_192;
-const SIGNING_BITS_MAX: usize = 4_096;
+const RSA_BITS: RangeInclusive<usize> = 2_048..=8_192;
 
 /// Carries the verifier's explanation through rustls.
 #[derive(Debug, thiserror::Error)]
@@ -31,11 +30,11 @@ pub(super) fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
 }
 
 /// Names the certificate's key if it is not supported.
-fn unsupported_key(certificate: &X509Certificate<'_>, rsa_bits_max: usize) -> Option<String> {
+fn unsupported_key(certificate: &X509Certificate<'_>) -> Option<String> {
     let key = certificate.public_key();
     if let Ok(PublicKey::RSA(rsa)) = key.parsed() {
         let bits = rsa.modulus.iter().skip_while(|byte| **byte == 0).count() * 8;
-        return (!(2_048..=rsa_bits_max).contains(&bits)).then(|| format!("RSA with {bits} bits"));
+        return (!RSA_BITS.contains(&bits)).then(|| format!("RSA with {bits} bits"));
     }
     let curve = key.algorithm.parameters.as_ref().and_then(|parameters| parameters.as_oid().ok());
     let id = curve.as_ref().unwrap_or(&key.algorithm.algorithm).to_id_string();
@@ -64,7 +63,7 @@ fn weak_hash(certificate: &X509Certificate<'_>) -> Option<&'static str> {
 
 /// Explains why the private key for the client certificate `der` cannot be loaded.
 pub(super) fn client_key(der: &[u8]) -> String {
-    match parse(der).and_then(|it| unsupported_key(&it, SIGNING_BITS_MAX)) {
+    match parse(der).and_then(|it| unsupported_key(&it)) {
         Some(key) => format!("{key} is not supported; issue a client certificate with {KEYS}"),
         None => format!("the key is damaged or not supported; use {KEYS} and the exponent 65537"),
     }
@@ -72,7 +71,7 @@ pub(super) fn client_key(der: &[u8]) -> String {
 
 /// Explains why the server's signature of the handshake cannot be verified.
 pub(super) fn server_key(der: &[u8]) -> String {
-    match parse(der).and_then(|it| unsupported_key(&it, VERIFYING_BITS_MAX)) {
+    match parse(der).and_then(|it| unsupported_key(&it)) {
         Some(key) => format!("its key is not supported ({key}): {SKIP}, or reissue its certificate with {KEYS}"),
         None => "it signed the handshake with a key that does not match its certificate".to_owned(),
     }
@@ -100,7 +99,7 @@ pub(super) fn wrong_name(leaf: &X509Certificate<'_>, host: &str) -> String {
 fn unsupported_signature(chain: &[X509Certificate<'_>], trust: &Trust) -> Option<String> {
     let trusted: Vec<_> = trust.certificates.iter().filter_map(|der| parse(der)).collect();
     let is_issuer = |ca: &X509Certificate<'_>| chain.iter().any(|it| it.issuer().as_raw() == ca.subject().as_raw());
-    let key = |ca: &X509Certificate<'_>| unsupported_key(ca, VERIFYING_BITS_MAX).filter(|_| is_issuer(ca));
+    let key = |ca: &X509Certificate<'_>| unsupported_key(ca).filter(|_| is_issuer(ca));
     let hash = || chain.iter().filter(|it| !is_self_signed(it)).find_map(weak_hash).map(str::to_owned);
     trusted.iter().find_map(key).or_else(|| chain.iter().find_map(key)).or_else(hash)
 }
@@ -182,7 +181,8 @@ pub(super) fn handshake(error: &io::Error, if_closed: Option<&str>) -> SourceErr
         Error::AlertReceived(_) if let Some(reason) = if_closed => reason.to_owned(),
         Error::AlertReceived(AlertDescription::HandshakeFailure | AlertDescription::InsufficientSecurity)
         | Error::PeerIncompatible(_) => format!(
-            "it offers no supported cipher suite or key: enable TLS 1.3, or ECDHE with AES-GCM or ChaCha20, and use {KEYS}"
+            "it offers no supported cipher suite or key: enable TLS 1.3, or ECDHE with AES-GCM or ChaCha20, allow the key \
+             exchange X25519MLKEM768, X25519, P-256 or P-384, and use {KEYS}"
         ),
         Error::AlertReceived(AlertDescription::UnrecognisedName) => {
             "it has no certificate for this name: pass --tls-server-name".to_owned()

@@ -9,6 +9,7 @@ use rcgen::{
 use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
 use rustls::sign::SingleCertAndKey;
+use rustls::{HandshakeKind, NamedGroup};
 use rustls::{RootCertStore, ServerConfig, SupportedProtocolVersion};
 
 use super::*;
@@ -128,6 +129,30 @@ fn pinned_certificate_is_valid_only_between_its_dates() {
         let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
         assert_eq!(trust.verify(&trust.certificates[0], &[], &name, now).is_ok(), is_valid);
     }
+}
+
+#[tokio::test]
+async fn server_may_require_any_one_key_exchange() {
+    for group in tls::provider().kx_groups.clone() {
+        let provider = rustls::crypto::CryptoProvider { kx_groups: vec![group], ..(*tls::provider()).clone() };
+        let config = ServerConfig::builder_with_provider(Arc::new(provider))
+            .with_protocol_versions(&[&rustls::version::TLS13])
+            .unwrap()
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(identity("p521"))));
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let client = ClientTls::new(Some(trust("ca-p521")), None).unwrap();
+        let accept = tokio_rustls::TlsAcceptor::from(Arc::new(config)).accept(far);
+        let (connected, accepted) =
+            tokio::join!(client.connect(Box::new(near), "server", OtherNames::default(), b"h2"), accept);
+        assert!(connected.is_ok(), "{group:?}");
+
+        // The two usual groups need no second round trip.
+        let is_usual = [NamedGroup::X25519MLKEM768, NamedGroup::X25519].contains(&group.name());
+        let kind = accepted.unwrap().get_ref().1.handshake_kind();
+        assert_eq!(kind == Some(HandshakeKind::Full), is_usual, "{group:?}");
+    }
+    assert_eq!(tls::provider().kx_groups[0].name(), NamedGroup::X25519MLKEM768);
 }
 
 #[test]

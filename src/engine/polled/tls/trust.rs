@@ -10,13 +10,13 @@ use std::sync::{Arc, OnceLock};
 use std::{fs, io};
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, SignatureScheme};
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath, anchor_from_trusted_cert};
 use x509_parser::prelude::X509Certificate;
 
-use super::algorithms::ALGORITHMS;
 use super::chain;
 use super::names::{OtherNames, lists_name};
 use super::reasons::{self, Rejection, parse};
@@ -115,7 +115,7 @@ impl Trust {
             };
             let usage = KeyUsage::server_auth();
             let error = end_entity
-                .verify_for_usage(ALGORITHMS.all, &self.anchors, intermediates, now, usage, None, Some(&collect))
+                .verify_for_usage(algorithms().all, &self.anchors, intermediates, now, usage, None, Some(&collect))
                 .err();
             let longest_lived = found
                 .into_inner()
@@ -209,7 +209,7 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, leaf, signed, &ALGORITHMS).map_err(|_| reject(reasons::server_key(leaf)))
+        verify_tls12_signature(message, leaf, signed, &algorithms()).map_err(|_| reject(reasons::server_key(leaf)))
     }
 
     fn verify_tls13_signature(
@@ -218,10 +218,14 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, leaf, signed, &ALGORITHMS).map_err(|_| reject(reasons::server_key(leaf)))
+        verify_tls13_signature(message, leaf, signed, &algorithms()).map_err(|_| reject(reasons::server_key(leaf)))
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ALGORITHMS.supported_schemes()
+        algorithms().supported_schemes()
     }
+}
+
+fn algorithms() -> WebPkiSupportedAlgorithms {
+    tls::provider().signature_verification_algorithms
 }
