@@ -174,7 +174,14 @@ impl<'a> Sources<'a> {
     }
 
     fn of_lines(&self, standing: Standing, lines: Lines<'_>) -> Option<Finding> {
-        let quoted = *lines.groups.iter().max_by_key(|group| (group.longest, group.latest.order()))?;
+        // The finding gives the time of its last episode, so its quote must be from that.
+        let episodes = joined(lines.spans, QUIET);
+        let since = episodes.last().map_or(i64::MIN, |last| last.from);
+        let longest = |group: &Group| {
+            let recent = group.bursts.iter().filter(|burst| burst.last.us >= since);
+            if group.bursts.is_empty() { Some(group.longest) } else { recent.map(|burst| burst.longest).max() }
+        };
+        let quoted = *lines.groups.iter().max_by_key(|group| (longest(group), group.latest.order()))?;
         let fault = quoted.meaning.fault();
         let weight = match quoted.kind() {
             _ if !matches!(quoted.meaning, Meaning::Symptom(_)) => Weight::Cause,
@@ -190,11 +197,9 @@ impl<'a> Sources<'a> {
         let kind = fault.map_or(Kind::Down, |fault| fault.kind);
         let mut finding = self.finding(kind, weight, text, step, self.cluster.writer(quoted), &lines.groups);
 
-        let episodes = joined(lines.spans, QUIET);
-        let since = episodes.last().map_or(i64::MIN, |last| last.from);
         let mut citation = self.cite(quoted, since);
         // Of several delays, the longest says most.
-        if quoted.longest > 0 {
+        if quoted.longest > 0 && longest(quoted) == Some(quoted.longest) {
             self.cluster.strings.get(quoted.place.file).clone_into(&mut citation.file);
             (citation.line, citation.text) = (quoted.place.line, quoted.quote.clone());
         }

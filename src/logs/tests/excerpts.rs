@@ -68,6 +68,20 @@ fn vault_member_stays_one_however_often_its_address_changes() {
 }
 
 #[test]
+fn quote_is_from_the_time_that_its_finding_gives() {
+    let slow = |time: &str, took: &str| {
+        format!(r#"{{"level":"warn","ts":"2026-01-01T{time}Z","msg":"slow fdatasync","took":"{took}"}}"#) + "\n"
+    };
+    for (earlier, later) in [("9.5s", "1.25s"), ("1.25s", "9.5s")] {
+        let mut log = String::from("2026-01-01 10:00:00 a became leader at term 2\n");
+        log.extend([slow("10:05:00.0", earlier), slow("10:20:00.0", later), slow("10:20:04.0", later)]);
+        let report = analyze(&[log]);
+        let quote = &report.findings[0].evidence[0].text;
+        assert!(quote.contains(later), "{report}");
+    }
+}
+
+#[test]
 fn logs_without_a_year_may_cross_new_year() {
     let report = analyze(&[
         "Dec 31 23:59:58 h1 etcd[1]: a became leader at term 2\n",
