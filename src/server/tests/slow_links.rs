@@ -226,6 +226,13 @@ async fn replies_arrive_while_commands_hold_up_the_pings() {
     transfer_on_every_link(&[[Transfer::Read(PAGE); 3], [Transfer::Write(PAGE); 3]].concat()).await;
 }
 
+/// The replies fill the outbox, so the node holds some commands and then stops reading for minutes.
+#[tokio::test(start_paused = true)]
+async fn client_is_not_silent_while_the_node_does_not_read() {
+    let requests = [&[Transfer::Read(PAGE); 9][..], &[Transfer::Write(100_000); 8]].concat();
+    Remote::new(SLOWEST, SMALL_BUFFER).await.transfer(1, &requests).await;
+}
+
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
 async fn twenty_clients_share_one_link() {
