@@ -140,6 +140,12 @@ fn conditions_name_members_as_status_does() {
         assert_eq!(sample.evaluate(&condition).map(|(holds, _)| holds), Some(holds), "{text}");
     }
 
+    // A member that has stopped has no role.
+    view.nodes[0].run_state = crate::model::RunState::Stopped;
+    let (step, condition) = (StepContext::default(), "role CP-1 == follower".parse().unwrap());
+    let sample = Sample { at: std::time::Duration::ZERO, view: &view, clients: None, step: &step };
+    assert!(sample.evaluate(&condition).is_none());
+
     let unknown = "lag CP-4 == 0".parse::<DrillCondition>().unwrap().check(&view).unwrap_err();
     assert!(unknown.0.contains("refers to CP-4, but the nodes are"), "{unknown}");
     let misspelled = "leader != taget".parse::<DrillCondition>().unwrap_err();

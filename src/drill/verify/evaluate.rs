@@ -237,6 +237,8 @@ impl Sample<'_> {
             Metric::Up => up as u64,
             Metric::InSync => in_sync(view) as u64,
             Metric::Lag => view.lag(node()?)?,
+            // The last report of a member that has stopped says nothing about its role now.
+            Metric::Role if !node()?.is_running() => return None,
             Metric::Role => return node()?.role_name().map(Value::Word),
             Metric::Presence => return Some(Value::Word(diagnosis::presence(view, node()?).name())),
             Metric::Why => return Some(Value::Word(block_reason(view, node()?.id))),
