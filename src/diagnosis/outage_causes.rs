@@ -151,6 +151,16 @@ fn handover(past: &ClusterHistory, outage: &Interruption) -> Option<Reason> {
     is_handover.then_some(Reason::HandedOver { from: old.leader, to: new.leader })
 }
 
+/// Returns the member to which a leader handed over just before it stopped running.
+pub(crate) fn successor_at_stop(past: &ClusterHistory, stop: &Incident) -> Option<NodeId> {
+    let is_its_handover = |[old, new]: &&[PastLeader; 2]| {
+        let is_transfer = new.term == old.term.next() && past.transfers.contains(&new.term);
+        is_transfer && stop.members == [old.leader] && new.since.abs_diff(stop.began) <= DATING_ERROR
+    };
+    let [_, new] = past.leaders.array_windows().find(is_its_handover)?;
+    stop.is_run_state().then_some(new.leader)
+}
+
 fn cause_in_view(past: &ClusterHistory, outage: &Interruption) -> Reason {
     let view = &*outage.view;
     lasting_cause(view)

@@ -339,7 +339,13 @@ fn majority_lost_at(evidence: &Evidence<'_>) -> Option<ClusterTime> {
 fn is_lost(evidence: &Evidence<'_>, leader: NodeId) -> bool {
     evidence.view.node(leader).is_some_and(|node| {
         let has_stopped_reporting = node.role.is_some() && !evidence.is_reporting(node);
-        has_stopped_reporting || evidence.presence(node) != Presence::Up
+
+        // A frozen leader is replaced before a call to it times out. One that hands over answers the next poll.
+        let is_overdue = node.vitals.polling.as_ref().is_some_and(|polling| {
+            let limit = evidence.to_cluster(polling.interval * 3 / 2).max(evidence.max_election_timeout / 2);
+            node.is_leader() && evidence.to_cluster(report_age(node)) >= limit
+        });
+        has_stopped_reporting || is_overdue || evidence.presence(node) != Presence::Up
     })
 }
 

@@ -233,7 +233,7 @@ fn check_exports(recording: &Recording) -> Vec<ClusterDuration> {
                 let why = diagnosis::diagnose(&replay.view(), None).about(&replay.view(), Topic::Outage).message();
                 let cause = why.strip_prefix(&format!("writes stopped {outage}: ")).expect(&why);
                 assert!(cause.contains(" down") || cause.contains(" cut"), "{cause}");
-                assert_has(&report.replace('\\', ""), &format!("| {} | {outage} | {cause} |", clock(began)));
+                assert_has(&report.replace('\\', ""), &format!("| {} | {outage} | {cause} ", clock(began)));
                 let frame = canvas.draw(&replay);
                 for output in [&report, &svg(&frame), &ansi(&frame)] {
                     assert_has(output, &format!("after {}", duration(outage.duration)));
@@ -417,7 +417,7 @@ fn a_saved_incident_agrees_with_the_report_of_its_logs() {
                 );
                 assert_has(
                     &report,
-                    &format!("| {} | {length} | {} |", shown(&end["at"]), end["text"].as_str().unwrap()),
+                    &format!("| {} | {length} | {} ", shown(&end["at"]), end["text"].as_str().unwrap()),
                 );
                 assert_has(&events, &format!("{} {length}", end["at"].as_str().unwrap()));
                 labels.push(length);

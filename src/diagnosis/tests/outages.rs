@@ -117,6 +117,28 @@ fn slow_failover_is_not_blamed_on_the_followers_of_the_dead_leader() {
 }
 
 #[test]
+fn frozen_leader_costs_an_outage_even_if_no_call_has_failed_yet() {
+    for (age_ms, is_outage) in [(1_020, true), (520, false)] {
+        let at = |now_ms, leader, term| {
+            let mut view = polled(ClusterTime::from_millis(now_ms), leader, term);
+            for node in &mut view.nodes {
+                node.vitals.election_timeout = Some(ClusterDuration::from_secs(1));
+            }
+            view
+        };
+        let mut before = at(10_000, 3, 7);
+        let mut after = at(10_000 + age_ms, 1, 8);
+        after.nodes[2] = before.nodes[2].clone();
+        after.nodes[2].connection.as_mut().unwrap().age = Some(Duration::from_millis(age_ms));
+
+        let mut history = HistoryTracker::default();
+        history.record_view(&mut before);
+        history.record_view(&mut after);
+        assert_eq!(after.history.interruptions.len(), usize::from(is_outage), "{age_ms} ms");
+    }
+}
+
+#[test]
 fn writes_do_not_work_under_a_dead_leader_whose_report_is_still_fresh() {
     let mut view = with_n3_refusing(attached(), Duration::from_millis(100));
     for node in view.nodes.iter_mut().filter(|node| node.id.0 != 3) {
@@ -131,7 +153,8 @@ fn follower_that_reports_is_not_silent_because_its_leader_is() {
     for node in &mut view.nodes {
         let silence = Duration::from_millis(if node.id.0 == 3 { 900 } else { 0 });
         node.connection.as_mut().unwrap().age = Some(silence);
-        node.vitals.since_leader = Some(ClusterDuration::from_millis(900).saturating_sub(view.pace.to_cluster(silence)));
+        node.vitals.since_leader =
+            Some(ClusterDuration::from_millis(900).saturating_sub(view.pace.to_cluster(silence)));
     }
     for follower in view.nodes.iter().filter(|node| node.id.0 != 3) {
         assert_eq!(crate::diagnosis::presence(&view, follower), crate::diagnosis::Presence::Up);

@@ -215,7 +215,13 @@ impl Topology<'_> {
             _ => ClusterDuration::MAX,
         };
         // etcd still reports a frozen peer as active, so believe a leader that receives nothing from it.
-        let is_silent = self.silence(node.id).is_some_and(|silence| silence > self.max_election_timeout);
+        let mut silence = self.silence(node.id);
+
+        // A new leader counts that only from its election, which is too short for a member that hangs.
+        if node.failure() == Some(ConnectFailure::NoAnswer) {
+            silence = silence.max(self.leader().and_then(|leader| Some(leader.traffic_with(node.id)?.silence)));
+        }
+        let is_silent = silence.is_some_and(|silence| silence > self.max_election_timeout);
         if !is_silent && is_confirmed_by_peers(node, lost_ago) {
             return true;
         }

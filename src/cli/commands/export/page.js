@@ -181,7 +181,7 @@
     return made;
   };
   const bar = ({ from, to, look, number, label, title = label }) => {
-    const labels = number ? [`(${number})`, label] : [label];
+    const labels = number ? [number, label] : [label];
     const made = box("a", `bar ${look}`, seenAt(from), to === null ? story.lasts_ms : seenAt(to), ...labels);
     // The tables lead to the same moments, with fewer stops for the keyboard.
     return Object.assign(made, { href: `#us=${from}`, title: `${timeOf(from)} ${title}`, tabIndex: -1 });

@@ -1,7 +1,9 @@
 //! The beginning of the web page and of the Markdown: the period, its outages and its incidents.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::lanes::{Numbered, has_wall_clock, numbered};
-use crate::diagnosis::outage_causes::{Cost, culprits, leader_after};
+use crate::diagnosis::outage_causes::{Cost, culprits, leader_after, successor_at_stop};
 use crate::diagnosis::{self, Reason};
 use crate::drill::report::document::{Document, ListItem, Span, literal, plain, spans};
 use crate::model::narrate::describe_leaderless;
@@ -26,10 +28,11 @@ fn moment(view: &ClusterView, at: ClusterTime) -> Span {
 /// Builds the document from the first and the last view of a recording.
 pub(super) fn document(first: &ClusterView, last: &ClusterView) -> Document {
     let mut page = Document::default();
-    page.heading(1, spans![plain(&last.name)]);
+    page.heading(1, spans![plain(&last.name), ": post-mortem"]);
     page.list(overview(first, last).into_iter().map(ListItem::new));
-    add_outages(&mut page, last);
-    add_incidents(&mut page, last);
+    let causes = numbers_of_causes(last);
+    add_outages(&mut page, last, &causes);
+    add_incidents(&mut page, last, &causes);
     page
 }
 
@@ -103,17 +106,26 @@ fn gap(view: &ClusterView) -> Option<&'static str> {
     None
 }
 
-fn add_outages(page: &mut Document, view: &ClusterView) {
+/// Returns for each outage the numbers of the incidents behind it.
+fn numbers_of_causes(view: &ClusterView) -> Vec<BTreeSet<usize>> {
+    let past = &view.history;
+    let numbers: BTreeMap<_, _> = numbered(view).map(|it| (std::ptr::from_ref(it.incident), it.number)).collect();
+    let number = |incident| numbers[&std::ptr::from_ref(incident)];
+    past.interruptions.iter().map(|outage| culprits(past, outage).incidents.into_iter().map(number).collect()).collect()
+}
+
+fn add_outages(page: &mut Document, view: &ClusterView, causes: &[BTreeSet<usize>]) {
     let outages = &view.history.interruptions;
     if !outages.is_empty() {
         page.heading(2, spans!["Write outages"]);
-        page.titled_table(&["start", "length", "cause", "end"], outages.iter().map(|it| outage_row(view, it)));
+        let rows = outages.iter().zip(causes).map(|(outage, causes)| outage_row(view, outage, causes));
+        page.titled_table(&["start", "length", "cause", "end"], rows);
     }
 }
 
-fn outage_row(view: &ClusterView, outage: &Interruption) -> Vec<Span> {
+fn outage_row(view: &ClusterView, outage: &Interruption, causes: &BTreeSet<usize>) -> Vec<Span> {
     let past = &view.history;
-    let (length, cause) = match &outage.logged {
+    let (length, mut cause) = match &outage.logged {
         Some(logged) => (describe_leaderless(logged.at_least), logged.cause.clone()),
         // Without a majority, the phases would count the wait for a repair as an election.
         None if outage.is_lower_bound || lacked_majority(view, outage) => {
@@ -121,6 +133,10 @@ fn outage_row(view: &ClusterView, outage: &Interruption) -> Vec<Span> {
         }
         None => (outage.outage(view.now).to_string(), diagnosis::outage_cause(past, outage).to_string()),
     };
+    if !causes.is_empty() {
+        let numbers: Vec<_> = causes.iter().map(ToString::to_string).collect();
+        cause = format!("{cause} (see {})", numbers.join(", "));
+    }
 
     let is_end_unknown = outage.logged.as_ref().is_some_and(|logged| logged.at_least.is_none());
     let end = match (outage.ended, leader_after(past, outage)) {
@@ -132,18 +148,16 @@ fn outage_row(view: &ClusterView, outage: &Interruption) -> Vec<Span> {
     spans![moment(view, outage.began), literal(length), plain(&cause), plain(&end)]
 }
 
-fn add_incidents(page: &mut Document, view: &ClusterView) {
+fn add_incidents(page: &mut Document, view: &ClusterView, causes: &[BTreeSet<usize>]) {
     let past = &view.history;
-    let blamed: Vec<_> = past.interruptions.iter().flat_map(|outage| culprits(past, outage).incidents).collect();
-    let (behind, others): (Vec<_>, Vec<_>) =
-        numbered(view).partition(|it| blamed.iter().any(|culprit| std::ptr::eq(*culprit, it.incident)));
+    let blamed: BTreeSet<_> = causes.iter().flatten().collect();
+    let (behind, others): (Vec<_>, Vec<_>) = numbered(view).partition(|it| blamed.contains(&it.number));
 
     // What an incident has cost is known only if all outages are, each with its cause.
-    let is_explained = |outage: &Interruption| {
-        !culprits(past, outage).incidents.is_empty()
-            || matches!(diagnosis::outage_cause(past, outage), Reason::HandedOver { .. })
+    let is_explained = |(outage, causes): (&Interruption, &BTreeSet<usize>)| {
+        !causes.is_empty() || matches!(diagnosis::outage_cause(past, outage), Reason::HandedOver { .. })
     };
-    let is_cost_known = gap(view).is_none() && past.interruptions.iter().all(is_explained);
+    let is_cost_known = gap(view).is_none() && past.interruptions.iter().zip(causes).all(is_explained);
     let harmless = if is_cost_known { "Incidents that cost no writes" } else { "Other incidents" };
     for (title, incidents) in [(harmless, others), ("Incidents behind the outages", behind)] {
         if !incidents.is_empty() {
@@ -163,5 +177,10 @@ fn incident_row(view: &ClusterView, Numbered { number, incident }: Numbered<'_>)
         }
         None => "until the end".to_owned(),
     };
-    spans![moment(view, incident.began), literal(lasted), plain(&format!("({number}) {}", incident.describe()))]
+
+    // A quick handover is no outage, so only this row explains the change of leader.
+    let handover = successor_at_stop(&view.history, incident)
+        .map_or_default(|to| format!("; it first handed its leadership over to {to}"));
+    let what = format!("({number}) {}{handover}", incident.describe());
+    spans![moment(view, incident.began), literal(lasted), plain(&what)]
 }

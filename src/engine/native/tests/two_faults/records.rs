@@ -3,7 +3,7 @@
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, Situation, TIME_TO_SHOW};
-use crate::diagnosis::outage_causes::leader_after;
+use crate::diagnosis::outage_causes::{leader_after, successor_at_stop};
 use crate::diagnosis::{Kind, Reason, outage_cause};
 use crate::model::Incident;
 use crate::model::kind::Role;
@@ -68,6 +68,9 @@ fn compare_outages(cluster: &Cluster, records: &[Incident], tally: &mut Tally) {
     tally.check("each handover is known as one", past.transfers == cluster.handovers, || {
         context(&format!("handovers {:?}, known {:?}", cluster.handovers, past.transfers))
     });
+
+    let successors = records.iter().filter_map(|record| successor_at_stop(past, record));
+    tally.check("a stop names its handover", successors.count() == cluster.handovers.len(), || context("in the end"));
 
     for outage in &past.interruptions {
         let cause = outage_cause(past, outage);
