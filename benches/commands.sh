@@ -2,7 +2,8 @@
 # Times each command that a user waits for, beside the vendor's tool and beside an older build, and prints a table.
 #
 # Usage: [ROUNDS=N] [KEYS=N] benches/commands.sh PROGRAM [BASELINE [SETUP…]]
-#   The setups are files, native, etcd, k3s, nats, vault, nomad and consul. For no baseline, pass -.
+#   The setups are files, native, etcd, k3s, nats, vault, nomad and consul, and native-faults, etcd-faults and tls-faults,
+#   in which a follower is frozen and then dead. For no baseline, pass -.
 #
 # In each of the ROUNDS (5), the programs take turns. A cell is the median wall time, or `failed`. A command that
 # takes over 3 s runs once, and the baseline is stopped after 30 s. All setups take about 15 minutes. A large store has KEYS (300,000) keys.
@@ -13,7 +14,7 @@ set -eo pipefail
 if [ -z "${SETUP:-}" ]; then
   root=$(realpath "$(dirname "$0")/..")
   setups=("${@:3}")
-  [ $# -gt 2 ] || setups=(files native etcd k3s nats vault nomad consul)
+  [ $# -gt 2 ] || setups=(files native etcd k3s nats vault nomad consul {native,etcd,tls}-faults)
   baseline=-
   [ "${2:--}" = - ] || baseline=$(realpath "$2")
   servers=$(printf '%s:' "$root"/target/servers/{etcd-3.5,nats,vault,nomad,consul})
@@ -35,6 +36,8 @@ ln -s "$program" bin/raft-tui
 export PATH=/run/bin:$PATH ENGINE=$SETUP DEPLOYMENT=default
 case $SETUP in
   files) ENGINE=native ;;
+  native-faults | etcd-faults) ENGINE=${SETUP%-faults} ;;
+  tls-faults) ENGINE=etcd DEPLOYMENT=kubeadm ;;
   k3s) export ENGINE=etcd EXTRA='--election-timeout 5000 --heartbeat-interval 500' ;;
 esac
 # shellcheck source=tests/deployments/lib.sh
@@ -153,9 +156,27 @@ etcd_jobs() {
   done
 }
 
+# Times the commands that need no follower, with one that is healthy, frozen and dead.
+without_a_follower() {
+  local vendor=(etcdctl --endpoints "10.9.0.1:2379,10.9.0.2:2379,10.9.0.3:2379") access='--access operator' state
+  if [ "$SETUP" = tls-faults ]; then
+    vendor+=(--cacert ca.crt --cert client.crt --key client.key)
+    FLAGS='--endpoints etcd+tls://10.9.0.1,10.9.0.2,10.9.0.3 --tls-ca ca.crt --tls-cert client.crt --tls-key client.key'
+  fi
+  [ "$ENGINE" = etcd ] || { vendor=(); access=; }
+  OURS=$program eval "attached submit SET key value $access" >/dev/null
+  for state in healthy frozen dead; do
+    case $state in frozen) signal STOP "$F"; sleep 2 ;; dead) disown -a; crash "$F" ;; esac
+    compare "member list, $state" 'attached member list' "${vendor:+${vendor[*]} member list}"
+    compare "read, $state" "attached read key $access" "${vendor:+${vendor[*]} get key}"
+    compare "submit, $state" "attached submit SET key value $access" "${vendor:+${vendor[*]} put key value}"
+  done
+}
+
 if [ "$SETUP" = files ]; then files; exit; fi
 { deploy; assign_roles; wait_for write; } >setup.log 2>&1 || { tail setup.log >&2; exit 1; }
 export VAULT_ADDR=http://10.9.0.$L:8200 NOMAD_ADDR=http://10.9.0.1:4646
+if [[ $SETUP = *-faults ]]; then without_a_follower; exit; fi
 case $ENGINE in
   native) native ;;
   etcd) etcd_jobs ;;

@@ -255,7 +255,7 @@ pub async fn attach(spec: AttachSpec) -> Result<(Session, Guard), ClusterError> 
     })?;
 
     if spec.requires_one_cluster {
-        hub.check_one_cluster().await?;
+        hub.check_one_cluster(spec.is_client).await?;
     }
     Ok(hub.serve())
 }

@@ -154,6 +154,8 @@ pub struct EngineOptions {
     /// The access level. `Operator` allows writes and leader transfers. `Chaos` also polls faster,
     /// so that faults can be verified.
     pub access: Option<Access>,
+    /// Whether the command normally ends before it needs counters or health checks.
+    pub is_brief: bool,
     /// The prefix for every key that the console writes or reads.
     pub key_prefix: String,
     /// The members that the console has started, each as its ID in the engine and its `NodeId`.

@@ -16,8 +16,8 @@ use crate::machine::{CommandSet, default_commands};
 use crate::model::exchange::ControlReply;
 use crate::model::request::ControlRequest;
 use crate::model::{
-    Access, Answer, Capabilities, ClusterEvent, ClusterView, Lockout, NodeView, Operation, RefusalCode, Refused,
-    RunState, SessionMode,
+    Access, Answer, Capabilities, ClusterEvent, ClusterView, ConnectFailure, Lockout, NodeView, Operation, RefusalCode,
+    Refused, RunState, SessionMode,
 };
 use crate::raft::NodeId;
 
@@ -313,6 +313,7 @@ fn warm_up(view: &ClusterView) -> Duration {
 /// Returns whether every node has reported or is known to be unreachable.
 pub(crate) fn has_answered(view: &ClusterView) -> bool {
     let known = |node: &NodeView| match &node.run_state {
+        RunState::Unreachable { .. } if node.failure() == Some(ConnectFailure::Refused) => true,
         // A node also appears unreachable while the first connection is still being made.
         RunState::Unreachable { .. } => view.real_now.since_start() >= CONNECT_GRACE,
         state => *state != RunState::Starting && node.connection.as_ref().is_none_or(|reach| reach.age.is_some()),
@@ -323,7 +324,11 @@ pub(crate) fn has_answered(view: &ClusterView) -> bool {
 /// Returns whether, besides that, the polled members have been sampled for long enough to be judged.
 pub(crate) fn is_settled(view: &ClusterView) -> bool {
     let is_cold = |node: &NodeView| node.is_warming_up() && !matches!(node.run_state, RunState::Unreachable { .. });
-    has_answered(view) && !view.nodes.iter().any(is_cold)
+
+    // A node that refuses connections may be about to start, which should not be judged a fault.
+    let is_unreachable = |node: &NodeView| matches!(node.run_state, RunState::Unreachable { .. });
+    let may_start = view.real_now.since_start() < CONNECT_GRACE && view.nodes.iter().any(is_unreachable);
+    has_answered(view) && !may_start && !view.nodes.iter().any(is_cold)
 }
 
 /// Returns whether any node of the cluster has responded.

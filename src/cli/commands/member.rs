@@ -20,6 +20,9 @@ use crate::util::text::{columns, safe};
 /// How long the other replies of a member may take, once it has answered.
 const LAST_REPLY: Duration = Duration::from_secs(1);
 
+/// How long to wait for the first answers of the members, unless `--timeout` is given.
+const SILENT_MEMBER: Duration = Duration::from_millis(350);
+
 #[derive(Clone, Debug, Args)]
 pub struct MemberArguments {
     #[command(subcommand)]
@@ -172,10 +175,15 @@ pub(crate) fn rows(view: &ClusterView) -> Vec<Row> {
 }
 
 pub(crate) async fn list(session: Session, arguments: &CtlArguments, out: &mut dyn Write) -> anyhow::Result<Exit> {
-    session.answered(arguments.endpoints.timeout_or_default()).await;
+    // The list does not need a silent member. On a slow route, all of them take longer.
+    let first_reply = session.latest().real_now.since_start();
+    session.answered(arguments.endpoints.timeout.unwrap_or_else(|| SILENT_MEMBER.max(4 * first_reply))).await;
 
     // A member's list, and its word on its peers, can come with a later reply than its state.
     let _ = tokio::time::timeout(LAST_REPLY, session.view.clone().wait_for(|view| is_complete(view))).await;
+    if !session.latest().knows_voters() {
+        session.answered(arguments.endpoints.timeout_or_default()).await;
+    }
     let view = session.latest();
     if !is_reached(&view) {
         return Err(UnreachableError::timed_out(&view).into());

@@ -265,6 +265,8 @@ const LOAD_SIGNAL_GRACE: Duration = Duration::from_mins(1);
 pub struct SessionOptions {
     /// Whether the command only writes and reads.
     pub is_client: bool,
+    /// Whether it needs only one round of calls.
+    pub is_brief: bool,
     /// Whether to subscribe to the nodes' events.
     pub follow_events: bool,
     /// Whether to hide the values of commands in events.
@@ -318,7 +320,7 @@ pub async fn connect(endpoints: &Endpoints, access: Access, needs: SessionOption
         fault_duration: needs.faults_last,
         limits: needs.limits,
         requires_one_cluster: access > Access::Viewer || needs.requires_one_cluster,
-        ..target.spec_within(TokenChoice::For(access), endpoints.timeout)?
+        ..target.spec_for(TokenChoice::For(access), endpoints.timeout, needs.is_brief)?
     };
     // Resolve host names before the default timeout starts. If a name server is down, the lookup
     // alone would use up that timeout.
@@ -428,7 +430,8 @@ impl Headless {
                 limits: arguments.limits.limits(),
                 ..SessionOptions::default()
             },
-            Self::Read(_) | Self::Submit(_) => SessionOptions::client(),
+            Self::Read(_) | Self::Submit(_) => SessionOptions { is_brief: true, ..SessionOptions::client() },
+            Self::Member(_) => SessionOptions { is_brief: true, ..SessionOptions::default() },
             Self::Check(arguments) => SessionOptions {
                 fail_fast: true,
                 explains_outage: true,

@@ -380,13 +380,23 @@ impl ClusterTarget {
 
     /// Like [`Self::spec`], with a time limit for listing pods.
     pub(super) fn spec_within(&self, choice: TokenChoice, timeout: Option<Duration>) -> anyhow::Result<AttachSpec> {
+        self.spec_for(choice, timeout, false)
+    }
+
+    /// Like [`Self::spec_within`]. A brief command needs only the roles and the members.
+    pub(super) fn spec_for(
+        &self,
+        choice: TokenChoice,
+        timeout: Option<Duration>,
+        is_brief: bool,
+    ) -> anyhow::Result<AttachSpec> {
         let mut endpoints = route::endpoints(&self.cluster);
         let ClusterContext { token_file, tls_ca, access: access_limit, name, .. } = &self.cluster;
         if let Some(engine) = self.engine()
             && let access = self.engine_access(choice)?
             && let Some(options) = self.engine_options(timeout)?
         {
-            let mut spec = engine.attach_spec(EngineOptions { access: Some(access), ..options });
+            let mut spec = engine.attach_spec(EngineOptions { access: Some(access), is_brief, ..options });
             if let Some(engine) = &mut spec.engine {
                 engine.info.add_connection(&self.connection_flags(), &self.member_flags()?);
             }

@@ -92,6 +92,10 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_millis(400);
 /// Each member is watched closely for this long at first, so that a command can check its speed.
 const FIRST_LOOK: Duration = Duration::from_micros(crate::model::timing::FIRST_LOOK.as_micros());
 
+/// For this long at first, keepalives are counted at this interval.
+const KEEPALIVE_WATCH: Duration = Duration::from_secs(4);
+const KEEPALIVE_POLL: Duration = Duration::from_millis(800);
+
 /// How long one request to watch closely lasts.
 const CLOSE_WATCH: Duration = Duration::from_secs(3);
 
@@ -203,7 +207,9 @@ pub fn dial(
         });
         let mut tasks = JoinSet::new();
         for (index, source) in sources.into_iter().enumerate() {
-            tasks.spawn(Arc::clone(&member).keep_polling(index, source));
+            let is_essential = matches!(source.spec().role, SourceRole::Position | SourceRole::Members);
+            let delay = if is_essential { Duration::ZERO } else { spec.details_delay };
+            tasks.spawn(Arc::clone(&member).keep_polling(index, source, delay));
         }
         Arc::new(Polled { member, _tasks: tasks })
     })
@@ -220,7 +226,11 @@ impl Cluster {
 }
 
 impl Member {
-    async fn keep_polling(self: Arc<Self>, index: usize, mut source: Box<dyn Source>) {
+    async fn keep_polling(self: Arc<Self>, index: usize, mut source: Box<dyn Source>, delay: Duration) {
+        if !delay.is_zero() {
+            sleep_until(self.opened + delay).await;
+        }
+
         let mut alerts = self.cluster.alert.subscribe();
         let mut outages = self.outage.subscribe();
         loop {
@@ -288,6 +298,14 @@ impl Member {
         let is_close = Instant::now() < alert.close_until;
         if let Some(close) = source.close_interval().filter(|_| is_close || began < self.opened + FIRST_LOOK) {
             interval = interval.min(close);
+        }
+
+        // Keepalives do not depend on the timers, so a long election timeout must not delay their count.
+        if source.spec().role == SourceRole::Counters
+            && began < self.opened + KEEPALIVE_WATCH
+            && inner.track.has_keepalives()
+        {
+            interval = interval.min(KEEPALIVE_POLL);
         }
         let election_timeout_us = inner.track.election_timeout_us();
         drop(inner);

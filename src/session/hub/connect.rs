@@ -16,8 +16,7 @@ const NO_LISTENER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for the first response from any address.
 const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long to wait for the other endpoints after the first responds. A frozen node delays each CLI
-/// command by this much.
+/// How long to wait for the other endpoints after the first responds.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How long to wait for the other endpoints if the first node to respond lists fewer members than
@@ -136,10 +135,16 @@ impl Hub {
 
     /// Fails if the endpoints belong to different clusters. Without this check, a command would go
     /// to whichever cluster responded first.
-    pub(crate) async fn check_one_cluster(&mut self) -> Result<(), ClusterError> {
+    ///
+    /// A client does not wait long for a member that a working majority does without.
+    pub(crate) async fn check_one_cluster(&mut self, is_client: bool) -> Result<(), ClusterError> {
         let given = self.launcher.addresses();
-        let until = self.clock.now() + STRAGGLER_TIMEOUT;
+        let mut until = self.clock.now() + STRAGGLER_TIMEOUT;
         while self.nodes.is_connecting(&given) && self.clock.now() < until {
+            // A stranger at a member's address would answer about as fast as the others have.
+            if is_client && other_clusters::only_spare_members_are_silent(self.nodes.all(), &given) {
+                until = until.min(self.clock.now() + self.clock.now().saturating_duration_since(self.started));
+            }
             self.clock.sleep_until(self.clock.now() + LOOK_INTERVAL).await;
             self.nodes.poll(self.clock.now());
         }

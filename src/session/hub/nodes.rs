@@ -794,6 +794,12 @@ impl Nodes {
                 let since = *self.unreached_since.entry(id).or_insert(now);
                 RunState::Unreachable { since: self.real_time(since), reason: reason.into() }
             }
+            // The user may have listed another way to this member, such as a tunnel.
+            (Some(ConnectionState::Lost { .. }), Some(address))
+                if !self.listed.contains(address) && self.is_connecting(&self.listed) =>
+            {
+                RunState::Connecting
+            }
             (Some(ConnectionState::Lost { message: reason, since, .. }), _) => {
                 RunState::Unreachable { since: self.real_time(*since), reason: reason.clone() }
             }

@@ -1,5 +1,6 @@
 //! Chooses one cluster if the endpoints belong to several, and detects the nodes of the others.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::nodes::Node;
@@ -174,6 +175,29 @@ pub(super) fn too_small(all: &[Node], given: &[String]) -> Option<Alarm> {
         leader.address
     );
     Some(Alarm::of_kind(leader.id()?, AlarmKind::OtherCluster { is_member: false }, text))
+}
+
+/// Whether most of the `given` addresses lead to a leader and its followers, and that leader lists all
+/// the others as its members.
+pub(super) fn only_spare_members_are_silent(all: &[Node], given: &[String]) -> bool {
+    let leads = |node: &&Node| node.snapshot.report().is_some_and(|report| report.role == Some(Role::Leader));
+    let Some(leader) = all.iter().filter(|node| node.is_direct()).find(leads) else { return false };
+    let is_listed = |address: &String| leader.members().any(|it| it.control_address.as_ref() == Some(address));
+
+    let mut agreeing = BTreeSet::new();
+    for node in all.iter().filter(|node| given.contains(&node.address)) {
+        let follows = node.snapshot.report().is_some_and(|report| report.leader == leader.id());
+        if node.is_direct() && follows {
+            agreeing.extend(node.id());
+        } else if node.is_live() || !is_listed(&node.address) {
+            return false;
+        }
+    }
+
+    // Our own nodes raise an alarm about a stranger or a successor at a member's address.
+    let mut alarms = all.iter().filter_map(|node| node.snapshot.state.as_ref()).flat_map(|state| &state.alarms);
+    let is_calm = alarms.all(|alarm| matches!(alarm.kind, AlarmKind::Access | AlarmKind::CertificateExpiry));
+    2 * agreeing.len() > given.len() && is_calm
 }
 
 fn polling(node: &Node) -> Option<&Polling> {

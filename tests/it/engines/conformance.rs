@@ -62,6 +62,7 @@ async fn minimal(step: &Arc<AtomicU64>) -> Session {
         let spec = TrackerConfig {
             redial_interval: None,
             possible_balancer: None,
+            details_delay: Duration::ZERO,
             engine: "minimal".into(),
             interval_us: 500_000,
             election_timeout_us: None,

@@ -6,4 +6,5 @@ mod outside;
 mod replay;
 mod rollback;
 mod simulated;
+mod stragglers;
 mod two_faults;

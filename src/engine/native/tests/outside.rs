@@ -235,9 +235,20 @@ pub(super) fn attach_console(
     rng: Rng,
     view_interval: Duration,
 ) -> (Session, Arc<Mutex<Outside>>) {
+    let (hub, outside) = console_hub(names, dial, rng, view_interval);
+    (hub.serve().0, outside)
+}
+
+/// Like [`attach_console`], but the session has yet to begin.
+pub(super) fn console_hub(
+    names: &[String],
+    dial: Dial,
+    rng: Rng,
+    view_interval: Duration,
+) -> (Hub, Arc<Mutex<Outside>>) {
     let outside =
         Arc::new(Mutex::new(Outside { rng, active: Vec::new(), started: BTreeMap::new(), journals: BTreeMap::new() }));
     let remote = Remote { names: names.to_vec(), dial, outside: Arc::clone(&outside) };
     let config = AttachSpec { follow_events: true, ..AttachSpec::new(Arc::new(Tcp), Vec::new()) }.dialer_and_config().1;
-    (Hub::new(HubConfig { view_interval, ..config }, Box::new(remote)).serve().0, outside)
+    (Hub::new(HubConfig { view_interval, ..config }, Box::new(remote)), outside)
 }

@@ -146,7 +146,12 @@ pub struct TrackerConfig {
     pub oldest_version: &'static str,
     /// The user's endpoint, if there is only one and it could be a load balancer.
     pub possible_balancer: Option<String>,
+    /// How long to put off the sources that give neither roles nor members.
+    pub details_delay: Duration,
 }
+
+/// A brief command has normally ended by this time. Until then, it spares the servers their costly calls.
+const BRIEF_COMMAND: Duration = Duration::from_millis(150);
 
 impl TrackerConfig {
     pub(crate) fn new(
@@ -163,6 +168,7 @@ impl TrackerConfig {
             default_election_timeout_us,
             oldest_version,
             possible_balancer: options.possible_balancer().cloned(),
+            details_delay: if options.is_brief { BRIEF_COMMAND } else { Duration::ZERO },
         }
     }
 

@@ -13,11 +13,17 @@ use crate::model::provenance::Provenance;
 use crate::model::timing::{LONGEST_ELECTION, STUCK_TIME, WARM_UP};
 use crate::model::{
     Access, Alarm, AlarmKind, Backlog, Cause, DatabaseSize, Figures, FollowerProgress, Latency, LinkTraffic,
-    NodeEnvironment, NodeReport, Polling, ReadProbe, RunState, STALE_AGE, SourceStatus, Vitals,
+    NodeEnvironment, NodeReport, PeersHeard, Polling, ReadProbe, RunState, STALE_AGE, SourceStatus, Vitals,
 };
 use crate::raft::{Configuration, Index, LogPosition, NodeId, Role, Term};
 use crate::session::member::{MemberIdentity, MemberState, PolledState};
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime, Span};
+
+/// A read is made every second, so an older one means that the next has not returned.
+const READ_AGE_MAX_US: u64 = 1_500_000;
+
+/// Disks and load are judged from samples that span this time, as they do with default timers.
+const SAMPLED_MIN_US: u64 = 2_300_000;
 
 impl MemberTracker {
     /// Returns the member's identity and state, or `None` if the member is not responding.
@@ -327,6 +333,28 @@ impl MemberTracker {
         }
     }
 
+    fn peers_heard(&self) -> Option<PeersHeard> {
+        let (members, _) = self.history.members.as_ref()?;
+        self.history.counters.as_ref()?.keepalives.heard(members.len().saturating_sub(1))
+    }
+
+    pub(in crate::engine::polled) fn has_keepalives(&self) -> bool {
+        self.history.counters.as_ref().is_some_and(|counters| counters.keepalives.heard(0).is_some())
+    }
+
+    /// Whether all links of the member are known to work, without waiting for Raft's own traffic. A
+    /// recent linearizable read shows that for its leader, and the keepalives for every other peer.
+    fn has_working_links(&self, now_us: u64) -> bool {
+        let is_recent = |slot: &Slot| slot.failing_us.is_none() && now_us < slot.began_us + READ_AGE_MAX_US;
+        let has_read =
+            self.read_probe(now_us) == Some(ReadProbe::Ok) && self.with_role(SourceRole::Probe).all(is_recent);
+
+        let members = self.history.members.as_ref().map_or(0, |(members, _)| members.len());
+        let hears_all = self.peers_heard().is_some_and(|heard| heard.at_least + 1 >= members);
+        let is_sampled = self.history.counters.as_ref().is_some_and(|counters| counters.span_us() >= SAMPLED_MIN_US);
+        has_read && hears_all && is_sampled
+    }
+
     fn polling(&self, now_us: u64) -> Polling {
         let history = &self.history;
         let needed_us = WARM_UP.of(self.election_timeout()).as_micros();
@@ -346,7 +374,7 @@ impl MemberTracker {
         let advice = self.first(|reading| reading.setting_advice.as_deref());
         Polling {
             interval: Duration::from_micros(self.spec.interval_us),
-            is_warm: (has_enough_samples || !needs_samples)
+            is_warm: (has_enough_samples || !needs_samples || self.has_working_links(now_us))
                 && self.with_role(SourceRole::Details).all(|slot| slot.last.is_some())
                 && !(0..self.slots.len()).any(|source| self.has_doubt(source)),
             counters_age: counters
@@ -356,9 +384,7 @@ impl MemberTracker {
             uptime: counters.and_then(|counters| counters.last.uptime_us).map(ClusterDuration::from_micros),
             started_unix_ms: counters.and_then(|counters| counters.last.started_unix_ms),
             has_had_slow_syncs: counters.is_some_and(Counters::has_had_slow_syncs),
-            peers_heard: counters
-                .zip(history.members.as_ref())
-                .and_then(|(counters, (members, _))| counters.keepalives.heard(members.len().saturating_sub(1))),
+            peers_heard: self.peers_heard(),
             is_about_setting: warning.is_none() && advice.is_some(),
             warning: warning.or(advice).map(text),
         }
