@@ -118,7 +118,7 @@ fn watch_and_its_export_tell_a_shutdown_from_a_kill() {
     assert!(printed.lines().skip(1).all(|line| line.starts_with("20")), "each line should have a time: {printed}");
 
     let exported = || finish(clean_command(PROGRAM).arg("export").arg(&recordings).args(["--md", "-"]));
-    let rows = ["| n1 was shut down on request, then restarted |", "| n2 was killed or lost power, then restarted |"];
+    let rows = [") n1 was shut down on request, then restarted", ") n2 was killed or lost power, then restarted |"];
     eventually!(exported().contains_all(&rows), "{:?}", exported());
     assert!(watch.0.try_wait().unwrap().is_none());
 }
