@@ -21,7 +21,7 @@ const DATING_ERROR: ClusterDuration = ClusterDuration::from_secs(1);
 /// What some incidents have cost a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cost {
-    /// The other voters were no majority.
+    /// Too few voters were left for a majority.
     Majority,
     /// The leader stopped working, or was replaced.
     Leader,
@@ -75,8 +75,8 @@ pub(crate) fn leader_after<'a>(past: &'a ClusterHistory, outage: &Interruption) 
     past.leaders.iter().rfind(|led| led.since > outage.began && led.since <= until)
 }
 
-/// Whether the voters without any of these incidents are no majority. A link or a partition counts as
-/// one member, because the others may go on.
+/// Whether too few voters for a majority are free of these incidents. A link or a partition counts as
+/// one member, because the others may continue.
 fn leave_no_majority(incidents: &[&Incident], view: &ClusterView) -> bool {
     let affected: BTreeSet<NodeId> = incidents.iter().filter_map(|it| it.members.first().copied()).collect();
     view.knows_voters() && !view.members.is_majority(|voter| !affected.contains(&voter))

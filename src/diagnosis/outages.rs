@@ -329,7 +329,7 @@ fn last_end(past: &ClusterHistory) -> ClusterTime {
     past.interruptions.iter().rev().find_map(|outage| outage.ended).unwrap_or_default()
 }
 
-/// Returns the last sign of life of any absent voter, if the others are no majority.
+/// Returns the last sign of life of any absent voter, if the others are not a majority.
 fn majority_lost_at(evidence: &Evidence<'_>) -> Option<ClusterTime> {
     let absent = evidence.absent_majority()?;
     absent.iter().filter_map(|(id, _)| evidence.last_contact_at(evidence.view.node(*id)?)).max()

@@ -162,7 +162,7 @@ pub struct Ending {
     pub bound: Bound,
     /// Whether the member came back as a new process.
     pub is_restart: bool,
-    /// Whether it is known to be the same process. Both are false if the engine does not tell.
+    /// Whether it is known to be the same process. Both are false if the engine does not report it.
     #[serde(skip)]
     pub is_same_process: bool,
 }

@@ -71,7 +71,7 @@ pub struct Incident {
     pub bound: Bound,
     /// Whether it ended with a new process.
     pub is_restart: bool,
-    /// Whether the process that had stopped responding is known to have gone on.
+    /// Whether the process that had stopped responding is known to have resumed.
     pub is_same_process: bool,
     /// How the member's run ended, if its journal has said so.
     pub run_end: Option<RunEnd>,
@@ -108,7 +108,7 @@ impl Incident {
         match (self.run_end, self.members.first()) {
             (Some(end), Some(member)) => format!("{member} {}, then restarted", end.words()),
             (None, Some(member)) if self.is_same_process => {
-                format!("{member} was frozen or cut off: it stopped responding, and went on without a restart")
+                format!("{member} was frozen or cut off: it stopped responding, and resumed without a restart")
             }
             _ if self.is_restart => format!("{}, then restarted", self.text),
             _ => self.text.clone(),

@@ -325,7 +325,7 @@ pub(crate) fn has_answered(view: &ClusterView) -> bool {
 pub(crate) fn is_settled(view: &ClusterView) -> bool {
     let is_cold = |node: &NodeView| node.is_warming_up() && !matches!(node.run_state, RunState::Unreachable { .. });
 
-    // A node that refuses connections may be about to start, which should not be judged a fault.
+    // A node that refuses connections may be about to start, which is not a fault.
     let is_unreachable = |node: &NodeView| matches!(node.run_state, RunState::Unreachable { .. });
     let may_start = view.real_now.since_start() < CONNECT_GRACE && view.nodes.iter().any(is_unreachable);
     has_answered(view) && !may_start && !view.nodes.iter().any(is_cold)

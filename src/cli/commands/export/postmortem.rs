@@ -178,7 +178,7 @@ fn incident_row(view: &ClusterView, Numbered { number, incident }: Numbered<'_>)
         None => "until the end".to_owned(),
     };
 
-    // A quick handover is no outage, so only this row explains the change of leader.
+    // A quick handover is not an outage, so only this row explains the change of leader.
     let handover = successor_at_stop(&view.history, incident)
         .map_or_default(|to| format!("; it first handed its leadership over to {to}"));
     let what = format!("({number}) {}{handover}", incident.describe());

@@ -22,7 +22,7 @@ use crate::util::time::{ClusterDuration, ClusterTime, RealTime, Span};
 /// A read is made every second, so an older one means that the next has not returned.
 const READ_AGE_MAX_US: u64 = 1_500_000;
 
-/// Disks and load are judged from samples that span this time, as they do with default timers.
+/// Disks and load are evaluated from samples that span this time, as they do with default timers.
 const SAMPLED_MIN_US: u64 = 2_300_000;
 
 impl MemberTracker {

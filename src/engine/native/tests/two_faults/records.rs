@@ -84,7 +84,7 @@ fn compare_outages(cluster: &Cluster, records: &[Incident], tally: &mut Tally) {
         tally.check("only a handover is called one", is_handover == is_elected_by_handover, context);
     }
 
-    // Faults begin and end seconds apart, so a shorter time between two outages was no recovery.
+    // Faults begin and end seconds apart, so a shorter time between two outages was not a recovery.
     for [one, next] in past.interruptions.array_windows() {
         let is_apart = one.ended.is_some_and(|ended| next.began.since(ended) > ClusterDuration::from_secs(1));
         tally.check("no outage is split in two", is_apart, || {
