@@ -19,8 +19,9 @@ use crate::support::program::Program;
 use crate::support::wait::{TIMEOUT, retry};
 
 /// The script that runs in every hosting mode. A `faults:` line waits until exactly the listed
-/// faults are active. Empty lines divide the script into parts, and the cluster is healed between
-/// parts.
+/// faults are active, and `heal:` heals without comparing the answers. Empty lines divide the script
+/// into parts, and the cluster is healed between parts. A part may be repeated with other nodes in
+/// the roles, so it must not depend on an earlier one.
 const SCRIPT: &str = "\
 arm drill 30m one script for all
 submit SET a 1
@@ -133,7 +134,7 @@ heal
 fill-disk two
 submit SET a 4
 wait down two
-
+heal:
 restart two
 wait converged
 
@@ -299,6 +300,10 @@ impl Cluster {
     fn run(&mut self, line: &str) -> String {
         if let Some(expected) = line.strip_prefix("faults:") {
             return self.wait_for_faults(&self.with_ids(expected.trim()));
+        }
+        if line == "heal:" {
+            self.program.request("heal");
+            return "healed".into();
         }
         let command = self.with_ids(line);
         let operation = grammar::parse(&command).ok();
