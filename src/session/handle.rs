@@ -134,11 +134,7 @@ impl Session {
     pub async fn request(&self, operation: Operation, timeout: Option<Duration>) -> Reply {
         self.router.start();
         if let Some(clients) = self.clients.as_ref().filter(|clients| clients.can_bypass_hub(&operation)) {
-            return tokio::select! {
-                biased;
-                answer = clients.submit_or_read(operation, timeout) => answer.ok_or(NoReply::NotSent),
-                () = self.router.closed() => Err(NoReply::OutcomeUnknown),
-            };
+            return clients.submit_or_read(operation, timeout).await;
         }
         Box::pin(self.request_through_hub(operation, timeout)).await
     }

@@ -126,11 +126,6 @@ impl Router {
         reply_rx.await.map_err(|_| NoReply::OutcomeUnknown)
     }
 
-    /// Waits until the hub stops accepting requests.
-    pub(super) async fn closed(&self) {
-        self.requests.closed().await;
-    }
-
     fn register(&self, caller: Caller) -> Option<OperationId> {
         self.add_route(|routes| {
             routes.last_id += 1;

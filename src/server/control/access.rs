@@ -39,7 +39,7 @@ pub(crate) const fn required_access(request: &ControlRequest) -> Access {
 
 /// Returns the access level that must be armed for `request`, or `None` if it needs no arming. A
 /// session arms (unlocks) a level by sending an `Arm` request.
-const fn required_arming(request: &ControlRequest) -> Option<Access> {
+pub(crate) const fn required_arming(request: &ControlRequest) -> Option<Access> {
     match request {
         ControlRequest::Fault(_)
         | ControlRequest::FailDisk

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -54,7 +55,7 @@ const FIRST_BACK_OFF: Duration = Duration::from_millis(75);
 const MAX_REPORT_AGE: Duration = Duration::from_millis(100);
 /// How many tokens of a file are tried. The node audits each one that it refuses.
 const TOKENS_TRIED_MAX: usize = 4;
-/// The maximum number of requests batched into one write.
+/// The maximum number of requests in one write, and of replies that are delivered in one step.
 const MAX_BATCH: usize = 256;
 /// Replies update the `NodeSnapshot` at most this often, so that a burst of replies does not keep
 /// waking its watchers.
@@ -481,17 +482,20 @@ impl ConnectionTask {
             tokio::select! {
                 flushed = output.flush(&self.traffic), if output.unflushed_since.is_some() => flushed?,
                 message = reader.next::<FromNode>() => {
-                    let Some(message) = message? else { return Err(ConnectError::lost("it closed the connection")) };
+                    let message = self.deliver_replies(message, reader, &mut subscription)?;
                     let received_at = Instant::now();
                     pings.record_message(received_at);
                     let round_trip = match &message {
-                        FromNode::Alive { echo } => pings.record_echo(*echo),
+                        Some(FromNode::Alive { echo }) => pings.record_echo(*echo),
                         _ => None,
                     };
-                    // Do not wake the watchers of the `NodeSnapshot` for every reply in a burst.
-                    let is_reply = matches!(message, FromNode::Reply { .. } | FromNode::WithFacts(_));
+                    // Do not wake the watchers of the `NodeSnapshot` for every burst of replies.
+                    let is_reply = matches!(message, None | Some(FromNode::Reply { .. } | FromNode::WithFacts(_)));
                     let should_publish = !is_reply || received_at - published_at >= SNAPSHOT_INTERVAL;
-                    let resubscribe = self.handle_message(message, &mut subscription)?;
+                    let resubscribe = match message {
+                        Some(message) => self.handle_message(message, &mut subscription)?,
+                        None => false,
+                    };
                     if should_publish {
                         published_at = received_at;
                         let bytes = (self.bytes.0 + reader.bytes(), self.bytes.1 + output.writer.bytes());
@@ -514,6 +518,33 @@ impl ConnectionTask {
                 }
                 () = pings.due() => self.ping(output, &mut pings).await?,
             }
+        }
+    }
+
+    /// Delivers the replies that have arrived together, beginning with `first`. Returns the message
+    /// after them, if there is one already.
+    fn deliver_replies(
+        &mut self,
+        first: Result<Option<FromNode>, FrameError>,
+        reader: &mut FrameReader,
+        subscription: &mut Subscription,
+    ) -> Result<Option<FromNode>, ConnectError> {
+        let mut next = first;
+        let mut delivered = 0;
+        loop {
+            let Some(message) = next? else { return Err(ConnectError::lost("it closed the connection")) };
+            if delivered == MAX_BATCH || !matches!(message, FromNode::Reply { .. }) {
+                return Ok(Some(message));
+            }
+            self.handle_message(message, subscription)?;
+            delivered += 1;
+
+            // An empty buffer ends the burst, which saves a read from the socket.
+            if !reader.has_partial_frame() {
+                return Ok(None);
+            }
+            let Some(read) = reader.next().now_or_never() else { return Ok(None) };
+            next = read;
         }
     }
 

@@ -9,7 +9,7 @@
 //! copies it.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -17,7 +17,9 @@ use bytes::Bytes;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::attempts::{Next, RequestState, timed_out};
 use super::availability;
+use super::connected::Connected;
 use super::other_clusters::Witnesses;
 use super::rollback::{Audit, Rollback};
 use super::safety::{self, SharedChecker};
@@ -26,15 +28,16 @@ use crate::machine::Translation;
 use crate::machine::sessions::SessionRequest;
 use crate::model::exchange::{ControlReply, RequestError};
 use crate::model::request::ControlRequest;
-use crate::model::{Access, Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, narrate, policy};
+use crate::model::{Access, Answer, ClientsView, ClusterView, Operation, ReadLevel, RefusalCode, policy};
 use crate::model::{Advice, Message, TICK, message};
 use crate::node::meters::{Rate, Samples};
 use crate::node::{ClientOutcome, FailureReason};
-use crate::raft::{Index, MemberChange, NodeId, Term, Ticks};
+use crate::raft::{Index, MemberChange, NodeId, Ticks};
 use crate::safety::history::EncodedCall;
 use crate::safety::live::Invocation;
 use crate::session::clock::SessionClock;
 use crate::session::member::{NodeHandle, ReplyResult};
+use crate::session::{NoReply, Reply};
 use crate::transport::net::BoxFuture;
 use crate::util::sync::lock;
 use crate::util::time::{ClusterDuration, ClusterTime};
@@ -59,31 +62,18 @@ struct ClientStats {
     not_applied: u64,
     unknown: u64,
     reads: u64,
-    waiting: u64,
     latency: Samples,
-}
-
-/// The nodes that are currently connected.
-#[derive(Default)]
-struct Connected {
-    handles: BTreeMap<NodeId, Arc<dyn NodeHandle>>,
-    witnesses: Arc<Witnesses>,
-    /// The leader that `witnesses` have last accepted, so that not every request has to ask them.
-    accepted: Option<(Term, NodeId)>,
-}
-
-impl Connected {
-    /// Checks the node's newest report, which the hub may not have seen yet.
-    fn is_overruled(&self, node: NodeId) -> bool {
-        self.handles.get(&node).is_some_and(|handle| self.witnesses.overrule(&handle.snapshot()))
-    }
 }
 
 struct Shared {
     clock: Arc<dyn SessionClock>,
     timeout: ClusterDuration,
     nodes: Mutex<Connected>,
+    /// Whether the engine accepts writes and reads.
+    can_serve: AtomicBool,
     stats: Mutex<ClientStats>,
+    /// The number of writes in flight.
+    waiting: AtomicU64,
     /// `None` if the engine has no client sessions.
     sessions: Option<ClientSessions>,
     /// Whether the nodes must encode commands and decode replies, because the console does not know
@@ -158,6 +148,17 @@ impl Route<'_> {
     }
 }
 
+/// One attempt of a request.
+#[derive(Clone, Copy)]
+struct Attempt {
+    node: NodeId,
+    /// Whether to stop waiting when a new leader appears, if the request is still unsent or is safe to repeat.
+    may_redirect: bool,
+    /// The leader when the attempt began. Neither it nor `node` counts as new.
+    leader: Option<NodeId>,
+    sent_at: Instant,
+}
+
 /// Sends client requests to the cluster. Clones share their state.
 #[derive(Clone)]
 pub(in crate::session) struct Clients {
@@ -179,7 +180,9 @@ impl Clients {
                 clock,
                 timeout,
                 nodes: Mutex::default(),
+                can_serve: AtomicBool::new(true),
                 stats: Mutex::default(),
+                waiting: AtomicU64::new(0),
                 sessions: has_sessions.then(ClientSessions::default),
                 translates: AtomicBool::new(false),
                 view,
@@ -196,17 +199,14 @@ impl Clients {
 
     /// Replaces the set of nodes that requests can be sent to.
     pub(super) fn set_nodes(&self, handles: BTreeMap<NodeId, Arc<dyn NodeHandle>>, witnesses: Arc<Witnesses>) {
-        *lock(&self.shared.nodes) = Connected { handles, witnesses, accepted: None };
+        let can_serve = handles.values().next().is_none_or(|node| node.capabilities().clients);
+        self.shared.can_serve.store(can_serve, Ordering::Relaxed);
+        *lock(&self.shared.nodes) = Connected::new(handles, witnesses);
     }
 
     /// Returns the handle of a connected node.
     pub(in crate::session) fn node(&self, node: NodeId) -> Option<Arc<dyn NodeHandle>> {
         lock(&self.shared.nodes).handles.get(&node).cloned()
-    }
-
-    /// Returns whether the engine accepts writes and reads.
-    fn can_serve(&self) -> bool {
-        lock(&self.shared.nodes).handles.values().next().is_none_or(|node| node.capabilities().clients)
     }
 
     /// Returns whether the engine can take backups.
@@ -232,19 +232,16 @@ impl Clients {
 
     /// Returns the node of this cluster that claims leadership in the highest term.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        let mut nodes = lock(&self.shared.nodes);
-        let claims = nodes.handles.iter().filter_map(|(id, node)| Some((node.leads()?, *id)));
-        let best = claims.filter(|claim| nodes.accepted == Some(*claim) || !nodes.is_overruled(claim.1)).max();
-        nodes.accepted = best;
-        best.map(|(_, node)| node)
+        lock(&self.shared.nodes).leader()
     }
 
     /// Submits a command to the leader. If `via` is set, the command is instead sent once to that
     /// node, without a client session. Dropping the future records an unknown outcome.
     pub(super) async fn submit(&self, command: Bytes, via: Option<NodeId>, timeout: Option<Duration>) -> Answer {
-        let in_flight = InFlightWrite::begin(self, &EncodedCall::Command(command.clone()));
+        let timer = self.begin(timeout);
+        let in_flight = InFlightWrite::begin(self, &command, timer.at);
         let mut answer =
-            self.with_translation(command, via, timeout, |command, timer| self.submit_once(command, via, timer)).await;
+            self.with_translation(command, via, timer, |command, timer| self.submit_once(command, via, timer)).await;
         in_flight.end(&mut answer);
         answer
     }
@@ -283,10 +280,9 @@ impl Clients {
         &self,
         request: Bytes,
         via: Option<NodeId>,
-        timeout: Option<Duration>,
+        timer: RequestTimer,
         send: impl AsyncFnOnce(Bytes, RequestTimer) -> Answer,
     ) -> Answer {
-        let timer = self.begin(timeout);
         match self.shared.translates.load(Ordering::Relaxed).then(|| Translation::from_bytes(&request)).flatten() {
             Some(typed) => Box::pin(self.send_translated(typed, via, timer, send)).await,
             None => send(request, timer).await,
@@ -322,13 +318,6 @@ impl Clients {
         answer
     }
 
-    /// Returns the node after `last`, in round-robin order.
-    fn next_node(&self, last: Option<NodeId>) -> Option<NodeId> {
-        let nodes = lock(&self.shared.nodes);
-        let credible = || nodes.handles.keys().copied().filter(|node| !nodes.is_overruled(*node));
-        credible().find(|node| last.is_none_or(|last| *node > last)).or_else(|| credible().next())
-    }
-
     /// Reads from the node `via`, or from the leader by default. A local read can fall back to any
     /// node.
     pub(super) async fn read(
@@ -343,8 +332,8 @@ impl Clients {
         };
         // A local read may be stale, so it is not checked for linearizability.
         let is_checked = level != ReadLevel::Local;
-        let invoked = if is_checked { self.record_call(&EncodedCall::Query(query.clone())) } else { None };
-        let mut answer = self.with_translation(query, via, timeout, read).await;
+        let invoked = if is_checked { self.record_call(|| EncodedCall::Query(query.clone())) } else { None };
+        let mut answer = self.with_translation(query, via, self.begin(timeout), read).await;
         self.record_result(invoked, &mut answer);
         if matches!(answer, Answer::Client { outcome: ClientOutcome::Value { .. }, .. }) {
             lock(&self.shared.stats).reads += 1;
@@ -400,8 +389,8 @@ impl Clients {
         }
     }
 
-    fn record_call(&self, call: &EncodedCall) -> Option<Invocation> {
-        Some(lock(self.shared.checker.as_ref()?).invoked(call))
+    fn record_call(&self, call: impl FnOnce() -> EncodedCall) -> Option<Invocation> {
+        Some(lock(self.shared.checker.as_ref()?).invoked(&call()))
     }
 
     /// The checker sees the result as the node gave it, even if the caller must not.
@@ -442,18 +431,20 @@ impl Clients {
         let mut views = None;
         let answer = |outcome, node| Answer::Client { outcome, node, elapsed: self.now().since(timer.at) };
         let floor = self.rollback().floor();
+        let mut now = clock.now();
+        let mut leads = lock(&self.shared.nodes).recent_leader(now);
         loop {
             if let Some(reason) = self.rollback().reason() {
                 state.last_error = reason;
                 return answer(state.give_up(), last);
             }
-            let leads = self.leader();
             let node =
                 via.or_else(|| hint.take()).or_else(|| leads.filter(|leader| !is_local || last != Some(*leader)));
-            let node = node.or_else(|| if is_local { self.next_node(last) } else { None });
+            let node = node.or_else(|| if is_local { lock(&self.shared.nodes).next_after(last) } else { None });
             last = node;
             if let Some((node, handle)) = node.and_then(|node| Some((node, self.node(node)?))) {
-                let answered = self.send_once(node, &*handle, &request, via.is_none(), leads, deadline).await;
+                let attempt = Attempt { node, may_redirect: via.is_none(), leader: leads, sent_at: now };
+                let answered = self.send_once(attempt, &*handle, &request, deadline).await;
                 if let Ok(ControlReply::Refused { code, message: reason }) = &answered
                     && state.final_refusal == Some(*code)
                 {
@@ -493,7 +484,7 @@ impl Clients {
             } else if let Some(node) = via {
                 state.last_error = message!["{node} is not responding; run ", Advice::Status, " for details"].into();
             }
-            if deadline.has_passed(&**clock) {
+            if deadline.has_passed(&**clock) || self.has_session_ended() {
                 if via.is_none() {
                     state.last_error = self.explain(state.last_error);
                 }
@@ -508,6 +499,8 @@ impl Clients {
             if let Some(renewed) = sequence.and_then(|sequence| sequence.renewed(&request)) {
                 request = renewed;
             }
+            now = clock.now();
+            leads = self.leader();
         }
     }
 
@@ -523,7 +516,20 @@ impl Clients {
             () = clock.cluster_sleep_until(self.now() + RETRY_DELAY) => {}
             () = deadline.sleep_past_grace(clock) => {}
             () = comes_first => {}
+            // The cluster clock may never run again.
+            () = self.session_ended() => {}
         }
+    }
+
+    /// Whether the hub has exited. Requests check this only when they wait for longer, because
+    /// watching for it would cost each of them two locks.
+    fn has_session_ended(&self) -> bool {
+        self.shared.view.has_changed().is_err()
+    }
+
+    async fn session_ended(&self) {
+        let mut views = self.shared.view.clone();
+        while views.changed().await.is_ok() {}
     }
 
     fn is_locked_out(&self) -> bool {
@@ -558,37 +564,31 @@ impl Clients {
         let clock = &*self.shared.clock;
         let views = views.get_or_insert_with(|| self.shared.view.clone());
         tokio::select! {
-            Ok(()) = views.changed() => {}
+            _ = views.changed() => {}
             () = clock.sleep_until(deadline.next_check(clock.now(), CLIENT_CHECK_INTERVAL)) => {}
             () = deadline.sleep_past_grace(clock) => {}
         }
     }
 
     /// Sends a request to one node, without retrying.
-    ///
-    /// If `may_redirect` is set, stops waiting for the reply when a new leader appears. A leader is
-    /// new if it is neither `node` nor `before`. The wait ends early only if the request is still
-    /// unsent or is safe to repeat.
     async fn send_once(
         &self,
-        node: NodeId,
+        attempt: Attempt,
         handle: &dyn NodeHandle,
         request: &ControlRequest,
-        may_redirect: bool,
-        before: Option<NodeId>,
         deadline: Deadline,
     ) -> ReplyResult {
+        let Attempt { node, may_redirect, leader: before, sent_at } = attempt;
         let clock = &self.shared.clock;
         let is_repeatable = matches!(request, ControlRequest::Read { .. } | ControlRequest::InSession(_));
         let is_new = |leader: NodeId| leader != node && Some(leader) != before;
         let interval = if self.is_client() { CLIENT_FIRST_CHECK } else { clock.to_real(RETRY_DELAY) };
         let silent = |reason: String| Err(RequestError { was_sent: true, message: reason.into() });
         let mut pending = handle.send(request.clone(), None);
-        let sent_at = clock.now();
+        let mut now = sent_at;
         let mut views = None;
         loop {
             // Most replies arrive before any of the checks below is due, so the checks share one timer.
-            let now = clock.now();
             let next_check: BoxFuture<'_, ()> = if self.is_client() && now >= sent_at + interval {
                 Box::pin(self.next_view(&mut views, deadline))
             } else {
@@ -603,10 +603,11 @@ impl Clients {
             if let Some(answered) = deadline.has_passed(&**clock).then(|| pending.give_up()).flatten() {
                 return answered;
             }
-            if deadline.is_past_grace(&**clock) {
+            if deadline.is_past_grace(&**clock) || self.has_session_ended() {
                 return silent(format!("{node} did not respond in time"));
             }
-            if clock.now() >= sent_at + SUSPICIOUS_AFTER {
+            now = clock.now();
+            if now >= sent_at + SUSPICIOUS_AFTER {
                 self.check_connections();
             }
             if may_redirect && self.leader().is_some_and(is_new) {
@@ -637,28 +638,26 @@ impl Clients {
             not_applied: stats.not_applied,
             unknown: stats.unknown,
             reads: stats.reads,
-            waiting: stats.waiting,
+            waiting: self.shared.waiting.load(Ordering::Relaxed),
             applied_per_second: stats.applied.per_second(now.as_micros()),
             latency: stats.latency.latency_with_slowest(),
         }
     }
 }
 
-fn timed_out(reason: impl Into<FailureReason>) -> FailureReason {
-    reason.into().or_code(RefusalCode::TimedOut)
-}
-
 /// Tracks an in-flight write, and records an unknown outcome if it is dropped early.
 struct InFlightWrite<'a> {
     clients: &'a Clients,
     invoked: Option<Invocation>,
+    began_at: ClusterTime,
     has_ended: bool,
 }
 
 impl<'a> InFlightWrite<'a> {
-    fn begin(clients: &'a Clients, call: &EncodedCall) -> Self {
-        lock(&clients.shared.stats).waiting += 1;
-        Self { clients, invoked: clients.record_call(call), has_ended: false }
+    fn begin(clients: &'a Clients, command: &Bytes, began_at: ClusterTime) -> Self {
+        clients.shared.waiting.fetch_add(1, Ordering::Relaxed);
+        let invoked = clients.record_call(|| EncodedCall::Command(command.clone()));
+        Self { clients, invoked, began_at, has_ended: false }
     }
 
     fn end(mut self, answer: &mut Answer) {
@@ -671,18 +670,18 @@ impl<'a> InFlightWrite<'a> {
         }
         let shared = &self.clients.shared;
         self.clients.record_result(self.invoked.take(), answer);
-        let now = self.clients.now();
+        shared.waiting.fetch_sub(1, Ordering::Relaxed);
         let mut stats = lock(&shared.stats);
-        stats.waiting -= 1;
         match answer {
             Answer::Client { outcome: ClientOutcome::Applied { .. }, elapsed, .. } => {
                 stats.applied.add(1);
                 stats.latency.add(elapsed.as_micros());
+                // The rate needs samples even while no view is built.
+                stats.applied.per_second((self.began_at + *elapsed).as_micros());
             }
             Answer::Client { outcome: ClientOutcome::Unknown { .. }, .. } => stats.unknown += 1,
             _ => stats.not_applied += 1,
         }
-        stats.applied.per_second(now.as_micros());
     }
 }
 
@@ -698,134 +697,27 @@ impl Clients {
     pub(in crate::session) fn can_bypass_hub(&self, operation: &Operation) -> bool {
         let (Operation::Submit { via, .. } | Operation::Read { via, .. }) = operation else { return false };
         let view = self.shared.view.borrow();
-        self.can_serve()
+        self.shared.can_serve.load(Ordering::Relaxed)
             && via.is_none_or(|node| view.node(node).is_some())
             && (self.is_writing_client(&view) || view.session.mode.allows(policy::required_for(operation).armed_for()))
     }
 
-    /// Executes a write or a read. Returns `None` for any other operation.
-    pub(in crate::session) async fn submit_or_read(
-        &self,
-        operation: Operation,
-        timeout: Option<Duration>,
-    ) -> Option<Answer> {
-        match operation {
-            Operation::Submit { command, via } => Some(self.submit(command, via, timeout).await),
-            Operation::Read { query, via, level } => Some(self.read(query, via, level, timeout).await),
-            _ => None,
+    /// Executes a write or a read. Any other operation is not sent.
+    pub(in crate::session) async fn submit_or_read(&self, operation: Operation, timeout: Option<Duration>) -> Reply {
+        if self.has_session_ended() {
+            return Err(NoReply::NotSent);
         }
-    }
-}
 
-/// The state of a client request across its retries.
-struct RequestState {
-    is_read: bool,
-    /// Whether the request is safe to resend even if an earlier attempt took effect. This holds for
-    /// commands with a sequence number, and for opening a session.
-    is_repeatable: bool,
-    /// Whether the request opens a client session. An unknown outcome is harmless in that case.
-    is_opening: bool,
-    /// The refusal code that is returned to the caller unchanged, because it concerns the request
-    /// itself.
-    final_refusal: Option<RefusalCode>,
-    /// The reason why the latest attempt failed.
-    last_error: FailureReason,
-    /// The error of an earlier attempt that may have taken effect, if there was one.
-    maybe_acted: Option<FailureReason>,
-}
-
-/// The client's next action after an attempt.
-enum Next {
-    /// Return this outcome to the caller.
-    Answer(ClientOutcome),
-    /// Retry the request, at the given node if the leader is known.
-    Retry { at: Option<NodeId>, cause: FailureReason },
-}
-
-impl RequestState {
-    fn new(request: &ControlRequest) -> Self {
-        Self {
-            is_read: matches!(request, ControlRequest::Read { .. } | ControlRequest::Translate(_)),
-            is_repeatable: matches!(request, ControlRequest::InSession(_)),
-            is_opening: matches!(request, ControlRequest::InSession(SessionRequest::Open)),
-            final_refusal: match request {
-                ControlRequest::Translate(_) => Some(RefusalCode::Invalid),
-                _ => None,
-            },
-            last_error: FailureReason::NoLeaderInTime,
-            maybe_acted: None,
-        }
-    }
-
-    /// Returns the outcome of a request that will not be retried any more.
-    fn give_up(self) -> ClientOutcome {
-        let code = self.last_error.code().unwrap_or(RefusalCode::TimedOut);
-        match self.maybe_acted {
-            Some(reason) => ClientOutcome::Unknown { reason: reason.or_code(code) },
-            None if self.is_read => ClientOutcome::ReadFailed { reason: self.last_error.or_code(code) },
-            None => ClientOutcome::NotApplied { reason: self.last_error.or_code(code) },
-        }
-    }
-
-    /// Converts a node's reply, or a transport error, into the outcome of one attempt.
-    fn outcome(&self, answered: ReplyResult) -> ClientOutcome {
-        match answered {
-            Ok(ControlReply::Client(outcome)) => outcome,
-            Ok(ControlReply::Refused { code, message }) => {
-                ClientOutcome::NotApplied { reason: FailureReason::Coded(code, message) }
-            }
-            // `Done` is not a valid reply to a client request, so the outcome is unknown.
-            Ok(ControlReply::Done(text)) => {
-                ClientOutcome::Unknown { reason: format!("the node responded without a result: {text}").into() }
-            }
-            Ok(ControlReply::Backup(_) | ControlReply::Journal(_) | ControlReply::Reported) => {
-                ClientOutcome::Unknown { reason: "the node sent an unexpected response".into() }
-            }
-            Err(error) if error.was_sent && !self.is_read => {
-                ClientOutcome::Unknown { reason: timed_out(error.message) }
-            }
-            // The request was a read or was never sent, so it had no effect. `ReadFailed` marks it
-            // as safe to retry, even if it is a write.
-            Err(error) => ClientOutcome::ReadFailed { reason: error.message.into() },
-        }
-    }
-
-    fn next(&mut self, answered: ReplyResult, node: NodeId) -> Next {
-        let outcome = self.outcome(answered);
-        let (at, cause) = match outcome {
-            ClientOutcome::Unknown { reason: FailureReason::ReplyTooLarge }
-            | ClientOutcome::ReadFailed { reason: FailureReason::ValueTooLarge } => return Next::Answer(outcome),
-            ClientOutcome::Unknown { reason } if self.is_repeatable => {
-                self.maybe_acted = if self.is_opening { None } else { Some(reason.clone()) };
-                (None, reason)
-            }
-            ClientOutcome::SessionExpired if self.maybe_acted.is_some() => {
-                // Retrying in a new session could apply the command twice.
-                return Next::Answer(ClientOutcome::Unknown { reason: narrate::SESSION_EXPIRED.into() });
-            }
-            // `NotApplied` covers only this attempt. An earlier attempt may still have been
-            // applied.
-            ClientOutcome::NotApplied { reason } if self.maybe_acted.is_some() || reason.is_transient() => {
-                (None, reason)
-            }
-            ClientOutcome::Applied { .. }
-            | ClientOutcome::Value { .. }
-            | ClientOutcome::Unknown { .. }
-            | ClientOutcome::SessionExpired
-            | ClientOutcome::NotApplied { .. } => return Next::Answer(outcome),
-            ClientOutcome::NotLeader { leader: Some(leader) } => {
-                (Some(leader).filter(|leader| *leader != node), format!("{node} is not the leader, {leader} is").into())
-            }
-            ClientOutcome::NotLeader { leader: None } => {
-                (None, format!("{node} is not the leader and does not know of one").into())
-            }
-            ClientOutcome::Busy { uncommitted_bytes } => (
-                None,
-                format!("{node} is busy: {uncommitted_bytes} bytes are waiting to be committed, applied or read")
-                    .into(),
-            ),
-            ClientOutcome::ReadFailed { reason } => (None, reason),
+        let answer = match operation {
+            Operation::Submit { command, via } => self.submit(command, via, timeout).await,
+            Operation::Read { query, via, level } => self.read(query, via, level, timeout).await,
+            _ => return Err(NoReply::NotSent),
         };
-        Next::Retry { at, cause }
+        match answer {
+            Answer::Client { outcome: ClientOutcome::Applied { .. } | ClientOutcome::Value { .. }, .. } => Ok(answer),
+            // The request was cut short, so its error says nothing about the cluster.
+            _ if self.has_session_ended() => Err(NoReply::OutcomeUnknown),
+            _ => Ok(answer),
+        }
     }
 }

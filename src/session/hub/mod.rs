@@ -10,12 +10,14 @@
 
 mod alarms;
 mod arming;
+mod attempts;
 mod availability;
 pub(crate) mod backups;
 mod client_mode;
 pub(crate) mod clients;
 pub(crate) mod conditions;
 mod connect;
+mod connected;
 mod crashes;
 mod divergence;
 pub(crate) mod dry_run;

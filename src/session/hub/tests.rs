@@ -13,9 +13,10 @@ use super::safety::SafetyMonitor;
 use crate::machine::sessions::{SessionRequest, Stamp};
 use crate::model::exchange::{ConnectionState, ControlReply, Precondition, RequestError};
 use crate::model::request::ControlRequest;
-use crate::model::{Answer, ClientsView, ClusterView, ReadLevel};
+use crate::model::{Answer, ClientsView, ClusterView, Operation, ReadLevel};
 use crate::node::{ClientOutcome, FailureReason};
 use crate::raft::{Index, LogPosition, NodeId, Term};
+use crate::session::NoReply;
 use crate::session::clock::SessionClock;
 use crate::session::member::{MemberSnapshot, NodeHandle, ReplyFuture, ReplyResult, reply_with};
 use crate::support::views;
@@ -306,4 +307,57 @@ async fn command_for_one_node_is_sent_once_but_a_read_is_retried() {
     let answer = world.clients.read(Bytes::new(), via, ReadLevel::Linearizable, Some(TIMEOUT)).await;
     assert_eq!(outcome_of(answer), value);
     assert_eq!(world.attempts(|attempt| (attempt.at_ms, attempt.node)), [(0, 3), (20, 3), (40, 3)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_share_a_search_for_the_leader_only_briefly_and_never_for_a_retry() {
+    let not_leader = || now(ClientOutcome::NotLeader { leader: None });
+    let replies = [now(applied(5)), not_leader(), now(applied(6)), now(applied(7)), now(applied(8))];
+    let world = World::new(true, replies);
+    assert_eq!(world.submit().await, applied(5));
+
+    *lock(&world.script.leader) = Some(2);
+    assert_eq!(world.submit().await, applied(6));
+    assert_eq!(world.submit().await, applied(7));
+
+    world.elect_after(1, 3).await;
+    assert_eq!(world.submit().await, applied(8));
+    assert_eq!(world.attempts(|attempt| (attempt.at_ms, attempt.node)), [(0, 1), (0, 1), (20, 2), (20, 2), (21, 3)]);
+}
+
+/// The request may wait for a reply, for its next attempt or for a leader.
+#[tokio::test(start_paused = true)]
+async fn request_ends_soon_after_its_session_wherever_it_waits() {
+    let write = || Operation::Submit { command: Bytes::new(), via: None };
+    for is_application in [true, false] {
+        for (leader, reply_ms) in [(Some(1), 2_000), (Some(1), 0), (None, 0)] {
+            for ends_after_ms in [5, 250] {
+                let World { script, clients, views } =
+                    World::new(is_application, (0..99).map(|_| after(reply_ms, BUSY)));
+                *lock(&script.leader) = leader;
+                let end = async {
+                    script.sleep(ends_after_ms).await;
+                    drop(views);
+                };
+                let (reply, ()) = tokio::join!(clients.submit_or_read(write(), Some(TIMEOUT)), end);
+
+                let case = format!("{is_application} {leader:?} {reply_ms} {ends_after_ms}");
+                assert_eq!(reply.err(), Some(NoReply::OutcomeUnknown), "{case}");
+                assert!(script.now_ms() <= u128::from(ends_after_ms) + 100, "{case}: {} ms", script.now_ms());
+                assert_eq!(clients.submit_or_read(write(), None).await.err(), Some(NoReply::NotSent), "{case}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn result_that_arrives_as_the_session_ends_is_returned() {
+    let World { script, clients, views } = World::new(true, [after(10, applied(9))]);
+    let end = async {
+        script.sleep(5).await;
+        drop(views);
+    };
+    let write = Operation::Submit { command: Bytes::new(), via: None };
+    let (reply, ()) = tokio::join!(clients.submit_or_read(write, Some(TIMEOUT)), end);
+    assert_eq!(reply.map(outcome_of), Ok(applied(9)));
 }

@@ -53,19 +53,19 @@ impl ServerState {
                 Err(Refused { code, message }) => waiter.reply(ControlReply::Refused { code, message }),
             };
         }
-        // A client resends a command of its replicated session itself, and that session deduplicates
-        // it. Caching thousands of replies for each client here would only cost memory.
-        if peer.is_client
-            && let ControlRequest::InSession(in_session) = &request
-        {
-            if let Err(Refused { code, message }) = self.authorize(peer, &request, if_unchanged) {
-                return waiter.reply(ControlReply::Refused { code, message });
+        let allowed = self.authorize(peer, &request, if_unchanged);
+
+        // If each attempt is a new request, only the replicated session can deduplicate the command.
+        // Caching its reply here would cost time and memory for nothing.
+        let request = match request {
+            ControlRequest::InSession(request) if !peer.resends_commands => {
+                return match allowed {
+                    Ok(()) => self.submit_uncached(request, waiter),
+                    Err(Refused { code, message }) => waiter.reply(ControlReply::Refused { code, message }),
+                };
             }
-            return match self.budget.reserve(command_bytes(in_session)) {
-                Some(budget) => self.spec.node.in_session(in_session.clone(), ReplyTo::uncached(waiter, budget)),
-                None => waiter.reply(busy()),
-            };
-        }
+            request => request,
+        };
         let lookup = match self.lock().sessions.get_mut(&peer.session) {
             Some(session) => session.requests.register(number, waiter),
             None => Lookup::TooOld(waiter),
@@ -80,7 +80,6 @@ impl ServerState {
             }
             Lookup::New => {}
         }
-        let allowed = self.authorize(peer, &request, if_unchanged);
         match (allowed, request) {
             (Ok(()), ControlRequest::Submit { command }) => {
                 self.submit(peer, number, command.len(), |node, to| node.submit(command, to));
@@ -176,6 +175,13 @@ impl ServerState {
         }
     }
 
+    fn submit_uncached(&self, request: SessionRequest, waiter: Waiter) {
+        match self.budget.reserve(command_bytes(&request)) {
+            Some(budget) => self.spec.node.in_session(request, ReplyTo::uncached(waiter, budget)),
+            None => waiter.reply(busy()),
+        }
+    }
+
     /// Transfers leadership, and replies when the transfer has finished.
     fn transfer(self: &Arc<Self>, peer: &Peer, number: u64, to: Option<NodeId>) {
         let transferred = self.spec.node.transfer(to);
@@ -246,11 +252,17 @@ impl ServerState {
         request: &ControlRequest,
         if_unchanged: Option<Precondition>,
     ) -> Result<(), Refused> {
-        let now_ms = self.now_ms();
-        let inner = self.lock();
-        let armed = inner.sessions.get(&peer.session).and_then(|session| session.armed.as_ref());
-        access::check(request, peer.access, self.spec.keys, armed, now_ms).map_err(|error| forbidden(&error))?;
-        drop(inner);
+        // Writes and reads need no arming, so they need not take the lock or read the clock.
+        let checked = if access::required_arming(request).is_some() {
+            let now_ms = self.now_ms();
+            let inner = self.lock();
+            let armed = inner.sessions.get(&peer.session).and_then(|session| session.armed.as_ref());
+            access::check(request, peer.access, self.spec.keys, armed, now_ms)
+        } else {
+            access::check(request, peer.access, self.spec.keys, None, 0)
+        };
+        checked.map_err(|error| forbidden(&error))?;
+
         if needs_running_node(request) && self.spec.node.leadership().is_some_and(|(now, _)| now.epoch == WAITING_EPOCH)
         {
             return Err(Refused::new(RefusalCode::NotRunning, "it is down by a fault: restart it first"));

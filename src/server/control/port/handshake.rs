@@ -30,7 +30,8 @@ pub(super) struct Peer {
     pub(super) access: Access,
     /// The token that the console authenticated with, if any.
     pub(super) holder: Option<Holder>,
-    pub(super) is_client: bool,
+    /// Whether its connection may send a command of a client session again under the same request number.
+    pub(super) resends_commands: bool,
     /// The version of the protocol that both sides use.
     pub(super) version: u16,
     /// What the handshake has said about the cluster.
@@ -139,14 +140,13 @@ fn authenticate(
     let Some(welcome) = state.welcome(hello.access) else { return Err(Rejection::Starting) };
     let name = verified_name.clone().unwrap_or_else(|| format!("~{}", hello.name));
     let guard = state.join_session(hello.session, verified_name.as_deref(), hello.access, purpose)?;
-    let is_client = purpose == Purpose::Client;
     let peer = Peer {
         name,
         address,
         session: hello.session,
         access: hello.access,
         holder,
-        is_client,
+        resends_commands: purpose != Purpose::Client,
         version: VERSIONS.1,
         provenance: welcome.provenance.clone(),
         _guard: guard,

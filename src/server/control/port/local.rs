@@ -46,7 +46,7 @@ impl LocalConsole {
             session,
             access: Access::Chaos,
             holder: None,
-            is_client: false,
+            resends_commands: false,
             version: crate::server::control::protocol::VERSIONS.1,
             provenance: server.spec.node.provenance(),
             _guard: guard,
