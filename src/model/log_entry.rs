@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::machine::CommandSet;
 use crate::machine::sessions::SessionRequest;
 use crate::raft::{Entry, EntryKind, LogPosition};
-use crate::util::text::{clip, is_safe, safe};
+use crate::util::text::{clip, is_printable_ascii, is_safe, safe};
 
 /// The maximum widths of a command's label and description, in terminal cells.
 const LABEL_CELLS: usize = 12;
@@ -61,9 +61,6 @@ impl LogEntry {
     pub(crate) fn sanitize_all(entries: &mut Arc<[Self]>) {
         // Copy the entries only if one needs sanitizing, because a recording has millions of
         // entries.
-        let is_clean = |text: &str, cells| {
-            is_safe(text) && if text.is_ascii() { text.len() <= cells } else { clip(text, cells) == text }
-        };
         let needs_work = |entry: &Self| matches!(&entry.content, EntryContent::Command { label, text } if !is_clean(label, LABEL_CELLS) || !is_clean(text, TEXT_CELLS));
         if entries.iter().any(needs_work) {
             *entries = entries.iter().cloned().map(Self::sanitized).collect();
@@ -79,6 +76,17 @@ impl LogEntry {
     }
 }
 
+/// Whether `text` is safe and fits into `cells`.
+fn is_clean(text: &str, cells: usize) -> bool {
+    // Most texts are ASCII, apart from the ellipsis of those that were clipped.
+    let kept = text.trim_suffix('…');
+    if is_printable_ascii(kept) {
+        let ellipsis_cells = usize::from(kept.len() < text.len());
+        return kept.len() + ellipsis_cells <= cells;
+    }
+    is_safe(text) && clip(text, cells) == text
+}
+
 impl EntryContent {
     /// Returns the command's short label, or `None` if the entry is not a client command.
     pub(crate) fn value(&self) -> Option<&str> {
@@ -92,6 +100,28 @@ impl EntryContent {
             Self::Members => "internal entry: a new cluster configuration",
             Self::NewClient => "internal entry: it registers a client, so a retried write is applied only once",
             Self::Command { text, .. } => text,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_clean_exactly_if_sanitizing_leaves_it_unchanged() {
+        let parts = ["", "a", "ab", "…", "é", "e\u{301}", "日", "\u{1b}", "\u{7f}", "\u{202e}"];
+        for first in parts {
+            for second in parts {
+                for third in parts {
+                    let text = [first, second, third].concat();
+                    for cells in 1..=6 {
+                        let is_unchanged =
+                            text.chars().all(crate::util::text::is_visible) && clip(&text, cells) == text;
+                        assert_eq!(is_clean(&text, cells), is_unchanged, "{text:?} in {cells} cells");
+                    }
+                }
+            }
         }
     }
 }

@@ -124,7 +124,13 @@ pub(crate) fn sanitize_str(text: &str) -> String {
 /// Returns whether `text` is free of characters that could move the cursor, or hide or reorder the
 /// surrounding text.
 pub(crate) fn is_safe(text: &str) -> bool {
-    text.chars().all(is_visible)
+    is_printable_ascii(text) || text.chars().all(is_visible)
+}
+
+/// Whether `text` is safe, and each of its bytes takes one cell.
+pub(crate) fn is_printable_ascii(text: &str) -> bool {
+    // Without an early exit, the compiler checks many bytes at once.
+    text.bytes().fold(true, |is_printable, byte| is_printable & matches!(byte, b' '..=b'~'))
 }
 
 /// Escapes `text` only if it contains unsafe characters. Use this for text that may already be
