@@ -147,15 +147,17 @@ pub(crate) fn outage_cause(past: &ClusterHistory, outage: &Interruption) -> Reas
 
 fn handover(past: &ClusterHistory, outage: &Interruption) -> Option<Reason> {
     let (old, new) = leader_before(past, outage).zip(leader_after(past, outage))?;
-    let is_handover = new.term == old.term.next() && past.transfers.contains(&new.term);
-    is_handover.then_some(Reason::HandedOver { from: old.leader, to: new.leader })
+    is_transfer(past, old, new).then_some(Reason::HandedOver { from: old.leader, to: new.leader })
+}
+
+fn is_transfer(past: &ClusterHistory, old: &PastLeader, new: &PastLeader) -> bool {
+    new.term == old.term.next() && past.transfers.contains(&new.term)
 }
 
 /// Returns the member to which a leader handed over just before it stopped running.
 pub(crate) fn successor_at_stop(past: &ClusterHistory, stop: &Incident) -> Option<NodeId> {
     let is_its_handover = |[old, new]: &&[PastLeader; 2]| {
-        let is_transfer = new.term == old.term.next() && past.transfers.contains(&new.term);
-        is_transfer && stop.members == [old.leader] && new.since.abs_diff(stop.began) <= DATING_ERROR
+        is_transfer(past, old, new) && stop.members == [old.leader] && new.since.abs_diff(stop.began) <= DATING_ERROR
     };
     let [_, new] = past.leaders.array_windows().find(is_its_handover)?;
     stop.is_run_state().then_some(new.leader)
