@@ -3,10 +3,11 @@
 #
 # Usage: [ROUNDS=N] [KEYS=N] benches/commands.sh PROGRAM [BASELINE [SETUP…]]
 #   The setups are files, native, etcd, k3s, nats, vault, nomad and consul, and native-faults, etcd-faults and tls-faults,
-#   in which a follower is frozen and then dead. For no baseline, pass -.
+#   in which a follower is frozen and then dead. In large, there are 25 nodes, and in streams, 1,000 streams of NATS.
+#   For no baseline, pass -.
 #
 # In each of the ROUNDS (5), the programs take turns. A cell is the median wall time, or `failed`. A command that
-# takes over 3 s runs once, and the baseline is stopped after 30 s. All setups take about 15 minutes. A large store has KEYS (300,000) keys.
+# takes over 3 s runs once, and the baseline is stopped after 30 s. All setups take about 25 minutes. A large store has KEYS (300,000) keys.
 # It needs root, the packages in tests/packages.txt, and `tests/servers.sh etcd-3.5 nats vault nomad consul`.
 set -eo pipefail
 [ $# -gt 0 ] || { echo "usage: $0 PROGRAM [BASELINE [SETUP…]]" >&2; exit 64; }
@@ -14,7 +15,7 @@ set -eo pipefail
 if [ -z "${SETUP:-}" ]; then
   root=$(realpath "$(dirname "$0")/..")
   setups=("${@:3}")
-  [ $# -gt 2 ] || setups=(files native etcd k3s nats vault nomad consul {native,etcd,tls}-faults)
+  [ $# -gt 2 ] || setups=(files native etcd k3s nats vault nomad consul {native,etcd,tls}-faults large streams)
   baseline=-
   [ "${2:--}" = - ] || baseline=$(realpath "$2")
   servers=$(printf '%s:' "$root"/target/servers/{etcd-3.5,nats,vault,nomad,consul})
@@ -35,7 +36,8 @@ mkdir bin
 ln -s "$program" bin/raft-tui
 export PATH=/run/bin:$PATH ENGINE=$SETUP DEPLOYMENT=default
 case $SETUP in
-  files) ENGINE=native ;;
+  files | large) ENGINE=native ;;
+  streams) ENGINE=nats ;;
   native-faults | etcd-faults) ENGINE=${SETUP%-faults} ;;
   tls-faults) ENGINE=etcd DEPLOYMENT=kubeadm ;;
   k3s) export ENGINE=etcd EXTRA='--election-timeout 5000 --heartbeat-interval 500' ;;
@@ -89,13 +91,22 @@ first_table() { grep -qm 1 '^NODE' < <(script -qfc "stty cols 100 rows 30; $OURS
 
 writes() { seq -f '{"op":1,"f":"set","k":"user/%08g","a":"'"$(printf '%0100d' 0)"'"}' "$1"; }
 
+# repeated_writes COUNT KEYS
+repeated_writes() { seq "$1" | awk -v keys="$2" '{ printf "{\"op\":1,\"f\":\"set\",\"k\":\"user/%d\",\"a\":\"%d\"}\n", $1 % keys, $1 }'; }
+
+# gate VOTERS
+gate() {
+  compare forecast 'attached forecast crash leader'
+  compare 'wait healthy' "attached ctl wait healthy $1"
+}
+
 # observing LIST HEALTH: the arguments are the vendor's commands.
 observing() {
   compare 'member list' 'attached member list' "$1"
   compare 'status, its table' first_table "$2"
   ALSO_FINE=1 compare check 'attached check --expect 3'
   ALSO_FINE=1 compare why 'attached why'
-  compare forecast 'attached forecast crash leader'
+  gate 3
 }
 
 # elections COUNT: writes the logs of three etcd members that elect a leader every 20 s.
@@ -123,10 +134,14 @@ files() {
   compare "trace check, $(du -m trace.jsonl | cut -f1) MiB" 'ours trace check trace.jsonl'
   BEFORE='rm trace.rtd' compare 'replay of that trace' 'ours replay --trace trace.jsonl --save trace.rtd'
   compare 'a simulated drill' 'ours drill run kill-leader --simulated --seed 7'
+  printf '%s\n' '[drill]' 'name = "crashes"' 'hypothesis = "writes resume"' 'time_box = "14m"' '[load]' 'clients = 1' 'rate = 5' >crashes.toml
+  for _ in {1..30}; do printf '%s\n' '[[step]]' 'fault = "crash leader"' 'ttl = "5s"' 'expect = ["writes > 0"]'; done >>crashes.toml
+  raft-tui drill run crashes.toml --simulated --seed 1 --report crashes >/dev/null 2>&1 || true
+  compare 'export as a page, a drill with 30 crashes' 'ours export crashes/crashes.rtd --html page.html'
 }
 
 native() {
-  local line
+  local line keys
   observing
   for line in 'wait leader' status why; do
     seq 100 | sed "s/.*/$line/" >lines
@@ -137,6 +152,11 @@ native() {
   compare 'read' 'attached read key'
   compare "the library's client, one write" 'attached client <one'
   compare "the library's client, $KEYS writes" 'attached client <many'
+  for keys in 1 10 10000; do
+    repeated_writes 10000 $keys >repeated
+    compare "the same, 10,000 writes in order on $keys keys" 'attached client <repeated'
+  done
+  compare 'the same, 10,000 writes in any order' 'attached client --unordered <repeated'
   BEFORE='rm backup' compare "snapshot save, $KEYS keys" 'attached snapshot save backup'
   compare "read LIST --all, $KEYS keys" 'attached read LIST user/ --all'
 }
@@ -173,10 +193,27 @@ without_a_follower() {
   done
 }
 
-if [ "$SETUP" = files ]; then files; exit; fi
+large() {
+  ip link set lo up
+  FLAGS=$(echo wait leader | raft-tui --plain --nodes 25 --processes --keep --data-dir large --pace real 2>&1 |
+    sed -n 's/.*raft-tui attach /--endpoints /p')
+  ALSO_FINE=1 compare check 'attached check --expect 25'
+  gate 25
+}
+
+streams() {
+  # shellcheck disable=SC2016 # the subject begins with a dollar sign
+  wait_for request "$L" '$JS.API.STREAM.CREATE.S%n' '{"name":"S%n","num_replicas":3}' 1000
+  WAIT_SECONDS=40 wait_for console check --expect 3
+  compare check 'attached check --expect 3'
+  gate 3
+}
+
+case $SETUP in files | large) "$SETUP"; exit ;; esac
 { deploy; assign_roles; wait_for write; } >setup.log 2>&1 || { tail setup.log >&2; exit 1; }
 export VAULT_ADDR=http://10.9.0.$L:8200 NOMAD_ADDR=http://10.9.0.1:4646
 if [[ $SETUP = *-faults ]]; then without_a_follower; exit; fi
+if [ "$SETUP" = streams ]; then streams; exit; fi
 case $ENGINE in
   native) native ;;
   etcd) etcd_jobs ;;
