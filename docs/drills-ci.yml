@@ -19,7 +19,7 @@ jobs:
           repository: OWNER/raft-tui # the repository to build raft-tui from
           path: raft-tui
       - run: rustup toolchain install stable --profile minimal
-      - run: cargo install --path raft-tui --locked
+      - run: cargo install --path raft-tui
       # Exits with 0 if every drill held. See docs/guide/drills.md for the other exit codes.
       - run: raft-tui drill run quick --processes --report drills
       - if: always()

@@ -21,7 +21,7 @@ check() {
 install_from() {
   # Only the dependencies may be reused. Cargo would take an earlier build of other sources for this one.
   cargo clean --quiet --package raft-tui
-  cargo install --debug --locked --quiet --root "$work/$1" "${@:2}"
+  cargo install --debug --quiet --root "$work/$1" "${@:2}"
 }
 
 case ${1:-} in

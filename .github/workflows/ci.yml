@@ -19,7 +19,7 @@ jobs:
     steps:
       - uses: actions/checkout@v6
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: rustup toolchain install stable --profile default && rustup default stable
+      - run: rustup component add clippy rustfmt
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -34,7 +34,7 @@ jobs:
         shell: bash
     steps:
       - uses: actions/checkout@v6
-      - run: rustup toolchain install stable --profile minimal && rustup default stable
+      - run: rustup toolchain install 1.100 --profile minimal && rustup default 1.100
       - name: Run the demo, and read a write after its leader has crashed
         run: |
           printf '%s\n' 'wait leader' 'submit SET city Oslo' 'crash leader' 'wait leader' 'read city' |

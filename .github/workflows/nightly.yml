@@ -39,7 +39,7 @@ jobs:
         with:
           fetch-depth: 0 # the rolling upgrade builds an earlier release
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: rustup toolchain install stable --profile default && rustup default stable
+      - run: rustup component add clippy rustfmt
       - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
