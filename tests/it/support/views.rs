@@ -2,7 +2,7 @@
 
 use raft_tui::node::ClientOutcome;
 use raft_tui::util::time::{ClusterDuration, ClusterTime, RealTime, UnixTime};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -122,11 +122,16 @@ pub fn change(node: &mut NodeView, change: impl FnOnce(&mut NativeReport)) {
     };
 }
 
-fn peer(number: u64, last: u64) -> PeerStatus {
+/// A leader's record of a healthy follower. Only a core can create one, and that takes an election.
+static HEALTHY_PEER: LazyLock<PeerStatus> = LazyLock::new(|| {
     let mut cores = raft_tui::harness::Cores::new(2);
     cores.campaign(id(1));
     cores.stabilize();
-    let mut peer = cores.status(id(1)).peers.remove(0);
+    cores.status(id(1)).peers.remove(0)
+});
+
+fn peer(number: u64, last: u64) -> PeerStatus {
+    let mut peer = HEALTHY_PEER.clone();
     peer.id = id(number);
     peer.match_index = Index(last);
     peer.next_index = Index(last + 1);
