@@ -190,6 +190,27 @@ async fn operator_ends_the_hold_for_good_but_not_for_a_second_restore_of_that_ba
 }
 
 #[tokio::test(start_paused = true)]
+async fn every_outlived_successor_is_remembered_across_restarts() {
+    let directory = Arc::<Directory>::default();
+    let mut outlived = Vec::new();
+    for created_at_us in [10, 20, 30] {
+        let run = Run::having_tried_all(&directory);
+        run.find(&successor(created_at_us)).await;
+        assert!(!run.may_vote());
+        directory.write_file(SUPERSEDED_FILE, None).unwrap();
+        settle().await;
+        outlived.push(created_at_us);
+        drop(run);
+
+        let run = Run::having_tried_all(&directory);
+        for earlier in &outlived {
+            run.find(&successor(*earlier)).await;
+            assert!(run.may_vote(), "{earlier} of {outlived:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn deleted_refusal_ends_only_after_the_refusing_peer_was_tried_again() {
     let directory = Arc::<Directory>::default();
     directory.write_file(REFUSED_FILE, Some("3\n")).unwrap();

@@ -72,6 +72,11 @@ fn earlier_output_is_moved_aside_under_a_printed_name() {
             assert!(shell.read("out").starts_with(start) && !shell.read("out").ends_with("mark\n"), "{command}");
             assert!(shell.ok("ls -l out").starts_with("-rw-------"), "{command}");
         }
+
+        // A link stays in place, and the file behind it is moved.
+        shell.ok("echo mark >> out; cp out before; ln -sf out link");
+        shell.expect(&format!("raft-tui {}; test -L link", command.replace('@', "link")), 0, &["out.~3~"]);
+        assert_eq!(shell.read("out.~3~"), shell.read("before"), "{command}");
     }
 
     // A command that fails before it writes moves nothing.
