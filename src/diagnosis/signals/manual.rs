@@ -47,7 +47,7 @@ fn row(signal: &Signal) -> String {
     let kind = signal.fault.cause.kind();
     let finding = match signal.corroboration {
         Corroboration::Hint => "`why` watches longer".to_owned(),
-        Corroboration::Veto => "nothing by exclusion".to_owned(),
+        Corroboration::Veto => "only a doubt".to_owned(),
         Corroboration::Suspicion => "watch longer".to_owned(),
         _ if signal.fault.cause.is_note() => format!("note `{}`", kind.name()),
         _ => format!("`{}`", kind.name()),
