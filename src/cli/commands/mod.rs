@@ -489,8 +489,11 @@ impl Headless {
         }
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().context("starting threads")?;
         let command = async {
-            let grace = if matches!(self, Self::Load(_)) { LOAD_SIGNAL_GRACE } else { SIGNAL_GRACE };
-            let end = shutdown_on_signal(grace, Exit::Io)?;
+            let end = match self {
+                // A load that is cut short may leave its keys behind.
+                Self::Load(_) => shutdown_on_signal(LOAD_SIGNAL_GRACE, Exit::Inconclusive)?,
+                _ => shutdown_on_signal(SIGNAL_GRACE, Exit::Io)?,
+            };
             let (endpoints, access) = self.endpoints();
             let access = match (self, &script) {
                 (Self::Ctl(arguments), Some(script)) if !arguments.dry_run => script.access(),

@@ -266,22 +266,41 @@ pub async fn run(
     }
     let elapsed = started.elapsed();
     lock(&workload.tally).close(workload.sent.load(Ordering::Relaxed));
-    let may_have_keys = lock(&workload.tally).may_have_effect();
-    let is_clean = !may_have_keys || clean_up(&session, &workload.picker, request_timeout, err).await?;
 
-    workload.history.as_ref().map_or(Ok(()), |history| lock(history).close())?;
-    let tally = lock(&workload.tally);
-    let text = if arguments.output.is_json() {
-        tally.json(arguments.clients, elapsed, end.is_requested()).to_string()
-    } else {
-        tally.table(arguments.clients, elapsed, end.is_requested())
-    };
-    writeln!(out, "{text}")?;
+    // The results come first, because removing the keys can take long, and a second signal ends it.
+    // A failure to write them must not keep the keys in the store.
+    let reported = report(&workload, arguments, elapsed, out);
+    let may_have_keys = lock(&workload.tally).may_have_effect();
+    if may_have_keys && end.is_requested() {
+        let _ = writeln!(err, "removing the keys; press Ctrl-C again to leave them");
+    }
+    let is_clean = !may_have_keys || clean_up(&session, &workload.picker, request_timeout, err).await?;
+    reported?;
+
     if let Some(reason) = workload.replaced.get() {
         return Err(ClusterError::UncertainCluster { reason: reason.clone() }.into());
     }
     if !is_clean {
         return Ok(Exit::Inconclusive);
     }
-    Ok(if tally.ok() > 0 { Exit::Success } else { Exit::Unreachable })
+    Ok(if lock(&workload.tally).ok() > 0 { Exit::Success } else { Exit::Unreachable })
+}
+
+/// Completes the history file, and prints what was measured.
+fn report(
+    workload: &MixedWorkload,
+    arguments: &LoadArguments,
+    elapsed: Duration,
+    out: &mut dyn Write,
+) -> anyhow::Result<()> {
+    workload.history.as_ref().map_or(Ok(()), |history| lock(history).close())?;
+    let is_interrupted = workload.end.is_requested();
+    let tally = lock(&workload.tally);
+    let text = if arguments.output.is_json() {
+        tally.json(arguments.clients, elapsed, is_interrupted).to_string()
+    } else {
+        tally.table(arguments.clients, elapsed, is_interrupted)
+    };
+    writeln!(out, "{text}")?;
+    Ok(out.flush()?)
 }

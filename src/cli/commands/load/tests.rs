@@ -187,3 +187,31 @@ async fn fixed_rate_load_ends_although_it_is_behind_schedule() {
     assert_eq!(ended.expect("the load should end").0.unwrap(), Exit::Inconclusive);
     assert!(String::from_utf8_lossy(&err).contains("could not be removed"));
 }
+
+/// A second signal ends the process at once, which dropping the future stands for.
+#[tokio::test(start_paused = true)]
+async fn interrupted_load_prints_its_results_before_it_removes_its_keys() {
+    let (session, guard) = started(3, &["wait leader"]).await;
+    let operator = session.clone();
+    let arguments = arguments(&["--clients", "2", "--duration", "10m"]);
+    let mut out = Vec::new();
+    let mut err = Vec::new();
+    let (call, end) = ShutdownSignal::new();
+    let mut view = session.view.clone();
+    let interrupt_twice = async {
+        view.wait_for(|view| view.clients.applied > 10).await.expect("the session should be open");
+        let stall = crate::model::grammar::parse("stall-disk all").unwrap();
+        operator.request(stall, None).await.expect("the session should be open");
+        call.send_replace(true);
+        tokio::time::sleep(load::SHUTDOWN_GRACE * 2).await;
+    };
+    tokio::select! {
+        exit = load::run(session, &arguments, false, &mut out, &mut err, &end) => panic!("{exit:?}"),
+        () = interrupt_twice => {}
+    }
+
+    assert!(String::from_utf8_lossy(&out).contains("s, interrupted: "));
+    assert!(String::from_utf8_lossy(&err).contains("removing the keys"));
+    drop(operator);
+    guard.join().await;
+}
