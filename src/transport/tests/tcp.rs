@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -26,6 +26,7 @@ use crate::transport::net::{Net as _, Tcp};
 use crate::transport::tcp::handshake::{HandshakeError, PeerHello, PeerRefusal, VERSIONS};
 use crate::transport::tcp::introduction::{check_bootstrap, request_cluster_id};
 use crate::transport::tcp::{KnownPeer, KnownPeers, QUEUE_BYTES_MAX, QUEUE_MESSAGES_MAX, TcpSpec, open};
+use crate::util::sync::lock;
 
 type Ids = Vec<(NodeId, u64)>;
 
@@ -359,10 +360,17 @@ async fn second_process_is_named_by_its_address_and_the_member_is_not_blamed() {
 
 /// Starts a node on the given data directory, which increments its epoch (start count).
 async fn start_on_dir(book: &AddressBook, dir: &Path, node: NodeId) -> Endpoint {
-    let known = PeerStores::open(dir).unwrap();
+    static OPENED: Mutex<BTreeMap<PathBuf, Weak<PeerStores>>> = Mutex::new(BTreeMap::new());
+
+    // A dropped endpoint may still be saving its records. For real nodes, the directory's lock prevents that.
+    let earlier = lock(&OPENED).remove(dir).unwrap_or_default();
+    until_async("the earlier run has ended", || earlier.strong_count() == 0).await;
+    let known = Arc::new(PeerStores::open(dir).unwrap());
+    lock(&OPENED).insert(dir.to_owned(), Arc::downgrade(&known));
+
     let epoch = known.incarnations().last().map_or(Epoch(1), |incarnation| incarnation.epoch.next());
     known.record_incarnation(epoch).unwrap();
-    Endpoint::start(book, TcpSpec { peer_records: Arc::new(known), ..spec(book.clone(), node) }, epoch).await
+    Endpoint::start(book, TcpSpec { peer_records: known, ..spec(book.clone(), node) }, epoch).await
 }
 
 #[tokio::test]

@@ -116,9 +116,10 @@ fn member_replacement_survives_kills_in_every_phase() {
     assert_eq!(console.value("read newest"), format!("n{newest}"));
     let status = console.request_ok("status");
     let alarms = status["status"]["cluster"]["alarms"].as_array().expect("the status should list alarms");
-    // A node that wins several elections is killed each time, and is rightly reported for its restarts. On a
-    // busy machine, so is a process that waits for the CPU.
-    let is_true = |alarm: &serde_json::Value| alarm["kind"] == "restarts" || alarm["kind"] == "slow-process";
+    // A node that wins several elections is killed each time, and is rightly reported for its restarts. The
+    // others measure speed, which this test has lowered, and which a busy machine lowers further.
+    let true_kinds = ["restarts", "slow-process", "slow-network", "slow-disk", "late-messages"];
+    let is_true = |alarm: &serde_json::Value| true_kinds.iter().any(|kind| alarm["kind"] == *kind);
     assert!(alarms.iter().all(is_true), "there should be no other alarms: {alarms:?}");
 }
 

@@ -49,14 +49,16 @@ fn lost_member_rings_the_bell_and_its_details_have_its_journal() {
 }
 
 #[test]
-#[ignore = "real time"]
+#[ignore = "real time, alone"]
 fn own_drill_runs_from_the_dashboard_with_the_probes_of_the_context() {
     let nodes = Nodes::start(3, true);
     let shell = Shell::new();
     let mark = shell.path("probed").display().to_string();
     let context = format!("[contexts.own]\nendpoints = ['{}']\nprobe.app.run = \"touch '{mark}'\"", nodes.address(1));
     shell.write("contexts.toml", context);
-    let drill = "[drill]\nname = 'mine'\nhypothesis = 'it is fast'\n[[step]]\nfault = 'isolate follower'\nttl = '3s'\nexpect = ['p99 < 1us']";
+    // A drill stops if its baseline is uneven, and one stalled sync can empty half of a short one.
+    let drill = "baseline.for = '6s'\n[drill]\nname = 'mine'\nhypothesis = 'it is fast'\n\
+                 [[step]]\nfault = 'isolate follower'\nttl = '3s'\nexpect = ['p99 < 1us']";
     shell.write("my drill.toml", drill);
     let [contexts, drill] = ["contexts.toml", "my drill.toml"].map(|name| shell.path(name).display().to_string());
     let reports = shell.path("").display().to_string();
