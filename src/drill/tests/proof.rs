@@ -301,3 +301,32 @@ fn crash_of_removed_node_is_verified_without_restart() {
     assert!(removed(true).verified && removed(true).evidence.contains("until it was removed"));
     assert!(!removed(false).verified, "it was removed while it ran");
 }
+
+#[test]
+fn crash_is_unverified_if_the_node_comes_back_before_its_time() {
+    let mut down = received(60);
+    down.nodes[0].run_state = RunState::Crashed { at: RealTime::from_micros(1) };
+    let early_return = proof("crash n1", |measured| measured.early = take_readings(&down));
+    assert!(!early_return.verified && early_return.evidence.contains("a supervisor"), "{early_return:?}");
+}
+
+#[test]
+fn fault_that_nothing_has_measured_is_unverified() {
+    let faults = [
+        "crash n1",
+        "pause n1",
+        "cut n3>n1",
+        "isolate n1",
+        "delay n1<>n2 100ms",
+        "loss n1<>n2 10%",
+        "duplicate n1<>n2 10%",
+        "reorder n1<>n2 10%",
+        "bandwidth n1<>n2 10kB/s",
+        "slow-disk n1 50ms",
+        "skew-clock n1 2",
+    ];
+    for fault in faults {
+        let unmeasured = proof(fault, |measured| *measured = Measurements::default());
+        assert!(!unmeasured.verified, "{fault}: {unmeasured:?}");
+    }
+}

@@ -567,7 +567,9 @@ fn verify_slow_disk(nodes: &[NodeId], delay: ClusterDuration, measured: &Measure
     for node in nodes {
         let mut waits = measured.write_waits.get(node).cloned().unwrap_or_default();
         waits.sort_unstable();
-        let median = waits.get(waits.len() / 2).copied().unwrap_or_default();
+        let Some(&median) = waits.get(waits.len() / 2) else {
+            return FaultProof::missing(format!("no disk write on {node} was timed"));
+        };
         let message = format!("the median wait for a disk write on {node} was {}", duration(median));
         if median < wanted {
             return FaultProof::missing(message);
