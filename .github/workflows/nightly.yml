@@ -29,7 +29,7 @@ jobs:
       matrix:
         stage: ${{ fromJSON(needs.stages.outputs.names) }}
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 105
     # The scripts install Debian packages, and the tests create network namespaces.
     container:
       image: rust:1.100-bookworm
