@@ -272,3 +272,48 @@ impl Exit {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{Refused, grammar};
+    use crate::support::views;
+
+    #[test]
+    fn write_or_read_without_a_result_says_whether_it_may_still_take_effect() {
+        let failed = |code| OperationOutcome::Fail { code, reason: String::new() };
+        let unknown = |code| OperationOutcome::Info { code, reason: String::new() };
+        for (outcome, of_write, of_read) in [
+            (failed(RefusalCode::Rejected), Exit::Failed, Exit::Usage),
+            (failed(RefusalCode::NoLeader), Exit::Unreachable, Exit::Unreachable),
+            (failed(RefusalCode::NoSpace), Exit::NoSpace, Exit::NoSpace),
+            (failed(RefusalCode::OtherCluster), Exit::WrongIdentity, Exit::WrongIdentity),
+            (unknown(RefusalCode::TimedOut), Exit::Inconclusive, Exit::Unreachable),
+            (unknown(RefusalCode::OtherCluster), Exit::WrongIdentity, Exit::WrongIdentity),
+        ] {
+            assert_eq!([false, true].map(|is_read| Exit::from_outcome(&outcome, is_read)), [of_write, of_read]);
+        }
+    }
+
+    #[test]
+    fn operation_exits_with_one_only_if_the_answer_is_no() {
+        let refused = |code| Answer::from(Refused::new(code, "no"));
+        let timed_out = || Answer::TimedOut { message: "late".into() };
+        let mut unreached = views::never_reached();
+        unreached.nodes.drain(..4);
+        for (line, answer, view, expected) in [
+            ("member remove n2", refused(RefusalCode::Invalid), views::healthy(3), Exit::Failed),
+            ("member remove n2", refused(RefusalCode::Unknown), views::healthy(3), Exit::Inconclusive),
+            ("member remove n2", refused(RefusalCode::TimedOut), views::healthy(3), Exit::Inconclusive),
+            ("member remove n2", refused(RefusalCode::NoLeader), views::healthy(3), Exit::Unreachable),
+            ("member remove n2", refused(RefusalCode::OtherCluster), views::healthy(3), Exit::WrongIdentity),
+            ("member remove n2", timed_out(), views::healthy(3), Exit::Inconclusive),
+            ("wait leader", timed_out(), views::election(), Exit::Failed),
+            ("wait leader", timed_out(), unreached, Exit::Unreachable),
+        ] {
+            let operation = grammar::parse(line).unwrap();
+            let exit = Exit::from_answer(&operation, &answer, &view, crate::machine::default_commands());
+            assert_eq!(exit, expected, "{line}: {answer:?}");
+        }
+    }
+}

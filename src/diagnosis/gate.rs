@@ -226,3 +226,26 @@ fn without(mut quorum: Quorum, obstacles: &[Obstacle]) -> Quorum {
     }
     quorum
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::Index;
+    use crate::support::views;
+
+    #[test]
+    fn member_may_not_stop_if_the_rest_need_one_that_is_far_behind() {
+        for (count, behind, is_needed) in [(3, 0, false), (3, 1, true), (5, 1, false), (5, 2, true)] {
+            let mut view = views::healthy(count);
+            views::change(&mut view.nodes[2], |leader| {
+                for peer in leader.status.peers.iter_mut().filter(|peer| peer.id != NodeId(1)).take(behind) {
+                    peer.match_index = Index(1);
+                }
+            });
+
+            let ruling = judge(&view, &Operation::Crash(Target::Node(NodeId(1))));
+            let is_no = ruling.permission == Permission::No;
+            assert_eq!(is_no, is_needed, "{behind} of {count} behind: {:?}", ruling.obstacles);
+        }
+    }
+}

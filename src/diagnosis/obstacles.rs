@@ -233,3 +233,25 @@ const fn describe_absence(presence: Presence) -> &'static str {
         Presence::Up | Presence::NoData | Presence::Starting => "does not answer",
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::Configuration;
+    use crate::support::views;
+
+    const WAITED: ClusterDuration = ClusterDuration::from_micros(60_000_000);
+
+    #[test]
+    fn cluster_is_not_healthy_while_its_voters_change_or_are_unknown() {
+        for is_joint in [false, true] {
+            let obstacles = keeping_from_health(&views::replacing(is_joint), None, WAITED);
+            assert_eq!(obstacles.contains(&Obstacle::VotersChanging), is_joint, "{obstacles:?}");
+        }
+
+        let mut view = views::healthy(3);
+        assert_eq!(Evidence::of(&view).obstacle_to_writes(), None);
+        view.members = Configuration::unknown();
+        assert!(Evidence::of(&view).obstacle_to_writes().is_some());
+    }
+}

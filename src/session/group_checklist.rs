@@ -84,3 +84,66 @@ fn add_progress(view: &mut ClusterView, earlier: &Reading) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::support::views;
+    use crate::transport::net::BoxFuture;
+
+    /// Groups with these names. Without any, the survey fails.
+    struct Groups(Vec<&'static str>);
+
+    impl SurveyGroups for Groups {
+        fn survey<'a>(
+            &'a mut self,
+            each: &'a mut (dyn FnMut(ClusterView) + Send),
+        ) -> BoxFuture<'a, Result<(), String>> {
+            for name in &self.0 {
+                each(ClusterView { name: (*name).to_owned(), ..views::healthy(3) });
+            }
+            let result = if self.0.is_empty() { Err("no answer".to_owned()) } else { Ok(()) };
+            Box::pin(async { result })
+        }
+    }
+
+    const FAULT: Obstacle = Obstacle::Cut { one: NodeId(1), other: NodeId(2) };
+
+    fn as_its_name_says(group: &ClusterView) -> Vec<Obstacle> {
+        match group.name.split(' ').next() {
+            Some("fault") => vec![FAULT],
+            Some("doubt") => vec![Obstacle::WritesInDoubt],
+            _ => Vec::new(),
+        }
+    }
+
+    #[tokio::test]
+    async fn every_group_with_a_fault_is_named_wherever_the_doubtful_ones_stand() {
+        let mut names = vec!["fault a", "doubt a", "healthy", "fault b", "doubt b"];
+        for _ in 0..names.len() {
+            names.rotate_left(1);
+            let mut open = GroupChecklist::new(&mut Groups(names.clone())).look(as_its_name_says).await;
+            open.names.sort();
+            assert_eq!(open.names, ["fault a", "fault b"], "{names:?}");
+            assert_eq!(open.obstacles, [FAULT], "{names:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn each_group_must_pass_once() {
+        let mut groups = Groups(vec!["fault a", "doubt a", "healthy"]);
+        let mut checklist = GroupChecklist::new(&mut groups);
+        assert_eq!(checklist.look(as_its_name_says).await.names, ["fault a"]);
+
+        // The healthy group has passed, so it is not asked again.
+        let only_the_fault_passes = |group: &ClusterView| if group.name == "fault a" { vec![] } else { vec![FAULT] };
+        assert_eq!(checklist.look(only_the_fault_passes).await.names, ["doubt a"]);
+        assert_eq!(checklist.look(|_| Vec::new()).await, OpenGroups::default());
+    }
+
+    #[tokio::test]
+    async fn groups_that_cannot_be_read_have_not_passed() {
+        let open = GroupChecklist::new(&mut Groups(Vec::new())).look(|_| Vec::new()).await;
+        assert_eq!(open.obstacles, [Obstacle::GroupsUnread("no answer".to_owned())]);
+    }
+}

@@ -109,3 +109,37 @@ pub(crate) fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     SECRET_NAMES.iter().any(|end| name.ends_with(end))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_secret_of_a_line_is_hidden_in_each_form() {
+        let forms = [
+            "Authorization: Bearer @",
+            "Authorization: Basic @",
+            "curl -u ann:@",
+            "etcdctl --user root:@",
+            "login --password @",
+            "DB_PASSWORD=@",
+            "token: @",
+            r#"{"secret_id": "@"}"#,
+            "https://ann:@@example.com/",
+        ];
+        for first in forms {
+            for second in forms {
+                let line = format!("{} and {}", first.replacen('@', "hunter2", 1), second.replacen('@', "hunter3", 1));
+                let shown = secrets(&line);
+                assert!(!shown.contains("hunter") && shown.contains(" and "), "{line}: {shown}");
+            }
+        }
+    }
+
+    #[test]
+    fn prose_and_names_of_users_stay() {
+        for line in ["invalid token: permission denied", "etcdctl --user root", "sort -u names"] {
+            assert_eq!(secrets(line), line);
+        }
+    }
+}

@@ -123,4 +123,21 @@ mod tests {
         assert!(!shown.contains(char::is_control), "{shown:?}");
         assert_eq!(serde_json::from_str::<String>(&shown).unwrap(), text);
     }
+
+    #[tokio::test]
+    async fn stream_that_takes_an_escape_in_parts_gets_all_of_it_once() {
+        let json = "\"a\u{7f}\u{9b}b\u{85}\"";
+        for capacity in 1..8 {
+            let (stream, mut reader) = tokio::io::duplex(capacity);
+            let mut output = TerminalSafe { stream, is_terminal: true, accepted_bytes: 0 };
+            let write = async {
+                tokio::io::AsyncWriteExt::write_all(&mut output, json.as_bytes()).await?;
+                tokio::io::AsyncWriteExt::shutdown(&mut output).await
+            };
+
+            let mut shown = String::new();
+            tokio::try_join!(write, tokio::io::AsyncReadExt::read_to_string(&mut reader, &mut shown)).unwrap();
+            assert_eq!(shown, written(json, true), "{capacity} bytes at a time");
+        }
+    }
 }

@@ -1,5 +1,6 @@
 //! Tests `client`, `submit`, `read` and `ctl` on simulated clusters.
 
+use std::assert_matches;
 use std::future::ready;
 use std::path::Path;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use crate::cli::commands::submit::{self, ReadArguments, SubmitArguments};
 use crate::cli::commands::{Output, OutputArguments, ShutdownSignal};
 use crate::cli::errors::NotAllowed;
 use crate::machine::default_commands;
-use crate::model::ReadLevel;
+use crate::machine::kv::KvCommand;
+use crate::model::{Operation, ReadLevel, grammar};
 use crate::raft::NodeId;
 use crate::session::Session;
 use serde_json::{Value, json};
@@ -187,6 +189,22 @@ fn joining_command_words_quotes_only_those_that_need_it() {
     assert_eq!(line(&["cas", "list", "none", "b"]), r#"cas "list" "none" b"#);
     assert_eq!(line(&["read", "via", "n2", "get", "get"]), r#"read via n2 get "get""#);
     assert_eq!(line(&["SET", "a", "say \"hi\" now"]), "SET a \"say \\\"hi\\\" now\"");
+}
+
+#[test]
+fn every_short_argument_is_stored_as_it_is() {
+    let symbols = ["", "a", "'", "\"", "\\", " ", "#", "é"];
+    for first in symbols {
+        for second in symbols {
+            for third in symbols {
+                let value = [first, second, third].concat();
+                let line = default_commands().join_words(&["SET".to_owned(), "key".to_owned(), value.clone()]);
+                let expected = KvCommand::Set { key: "key".into(), value: value.into() };
+                let operation = grammar::parse(&format!("submit {line}")).expect(&line);
+                assert_matches!(operation, Operation::Submit { command, .. } if command == expected.encode(), "{line}");
+            }
+        }
+    }
 }
 
 #[tokio::test(start_paused = true)]

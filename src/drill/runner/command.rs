@@ -138,3 +138,18 @@ async fn first_line(pipe: Option<impl AsyncRead + Unpin>, secrets: &[String]) ->
     }
     Some(clip(&redact::secrets_and_urls(&line), OUTPUT_CELLS))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn secret_that_contains_another_is_hidden_as_a_whole() {
+        let [short, long] = ["DB_PASSWORD=walnut", "APP_TOKEN=walnutorchard"];
+        for assignments in [format!("{short}; {long}"), format!("{long}; {short}")] {
+            let script = in_shell(&format!("{assignments}; echo \"tried $APP_TOKEN and $DB_PASSWORD\" >&2; exit 1"));
+            let result = run(&script, &Vec::new(), Quoted::ErrorsOnly).await;
+            assert_eq!(result, CommandResult::Failed("tried (hidden) and (hidden)".to_owned()));
+        }
+    }
+}

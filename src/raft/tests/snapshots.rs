@@ -1,5 +1,6 @@
 //! Tests of linearizable reads, snapshots and log compaction.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 use crate::raft::event::{EventKind, IgnoreReason, ProgressMode};
@@ -162,8 +163,8 @@ fn losing_the_leader_aborts_local_and_forwarded_reads() {
     cores.wire.clear();
     cores.isolate(n(1));
     cores.run(60);
-    assert!(matches!(cores.answer(n(1), own), Some(Outcome::ReadAborted { .. })));
-    assert!(matches!(cores.answer(n(2), forwarded), Some(Outcome::ReadAborted { .. })));
+    assert_matches!(cores.answer(n(1), own), Some(Outcome::ReadAborted { .. }));
+    assert_matches!(cores.answer(n(2), forwarded), Some(Outcome::ReadAborted { .. }));
 }
 
 #[test]
@@ -531,6 +532,26 @@ fn leader_sends_snapshot_for_compacted_entries() {
     assert_eq!(peer(&cores, n(3)).match_index, Index(0));
     cores.run(20);
     assert_eq!(cores.status(n(3)).applied, Index(10));
+}
+
+#[test]
+fn late_answer_to_an_older_snapshot_does_not_end_the_transfer_of_a_newer_one() {
+    for index in 1..=10 {
+        let mut cores = cluster_needing_snapshot();
+        while peer(&cores, n(3)).mode != ProgressMode::Snapshot {
+            if cores.wire.is_empty() { cores.tick_all(1) } else { cores.deliver_at(0) }
+        }
+        cores.node_mut(n(1)).events.clear();
+
+        let outcome = SnapshotOutcome::Installed { match_index: Index(index) };
+        let last = LogPosition { index: Index(index), term: Term(1) };
+        let reply = InstallSnapshotReply { last, stream: 1, round: 0, counted: true, outcome };
+        cores.inject(n(3), n(1), 1, Message::InstallSnapshotReply(reply));
+
+        // The snapshot that is being sent ends at entry 10.
+        let has_ended = has_event(&cores, n(1), |event| matches!(event, EventKind::PeerMode { .. }));
+        assert_eq!(has_ended, index == 10, "installed up to entry {index}");
+    }
 }
 
 #[test]

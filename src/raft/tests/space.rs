@@ -126,6 +126,28 @@ fn snapshot_in_progress_does_not_look_like_a_shortage() {
 }
 
 #[test]
+fn entries_that_a_snapshot_covers_are_dropped_as_soon_as_a_node_lacks_room() {
+    for (id, short_of_room) in [(n(1), n(1)), (n(2), n(2)), (n(1), n(3))] {
+        let mut cores = cluster(|options| options.keep_entries = 100);
+        write(&mut cores, 5, 100);
+        cores.snapshot(id);
+        cores.node_mut(id).snapshots_held = true;
+
+        room_with(&mut cores, id, 10 * RESERVE);
+        cores.run(2);
+        assert_eq!(cores.status(id).first_index, Index(1), "with room, they are kept for slow followers");
+
+        if short_of_room == id {
+            assert_eq!(room_with(&mut cores, id, RESERVE - 1), Room::Reserve);
+        } else {
+            tell(&mut cores, id, &[3], PeerResources { room: Room::Scarce, ..PeerResources::default() });
+        }
+        cores.run(2);
+        assert_eq!(cores.status(id).first_index, Index(7), "{id}, while {short_of_room} lacks room");
+    }
+}
+
+#[test]
 fn snapshot_that_is_due_waits_until_it_fits() {
     let mut cores = cluster(|options| options.snapshot_entries = 3);
     raft(&mut cores, n(1)).set_state_bytes(Some(RESERVE));

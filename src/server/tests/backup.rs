@@ -174,6 +174,23 @@ fn recovery_keeps_old_data_dir_intact_and_fails_without_database() {
 }
 
 #[test]
+fn each_recovery_records_the_last_entry_that_it_took_over() {
+    let root = temp_root();
+    let (mut dir, _) = populated_node_dir(root.path());
+    let mut taken_over = Vec::new();
+    for name in ["first", "second"] {
+        let to = root.path().join(name);
+        let survivor = Survivor::open(&dir, &to).unwrap();
+        taken_over.insert(0, Some(survivor.last()));
+        survivor.create_cluster(None, None).unwrap();
+
+        let ancestry = Ancestry::read(|file| fs::read_to_string(to.join(file)).ok());
+        assert_eq!(ancestry.ancestors.iter().map(|ancestor| ancestor.last).collect::<Vec<_>>(), taken_over);
+        dir = to;
+    }
+}
+
+#[test]
 fn snapshot_of_a_node_is_not_called_a_damaged_backup() {
     let root = tempfile::tempdir().unwrap();
     let file = root.path().join("3-15.snap");

@@ -11,7 +11,7 @@ use crate::engine::{AttachSpec, attach};
 use crate::machine::kv::KvStore;
 use crate::model::journal::JournalPart;
 use crate::model::narrate::describe_event;
-use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, RunEnd, RunState};
+use crate::model::{ClusterEvent, ClusterEventKind, ClusterView, HaltReason, RunEnd, RunState};
 use crate::raft::{Cause, Configuration, Epoch, Event, EventKind, Index, LogPosition, NodeId, Term};
 use crate::server::control::journal::{BYTES_MAX, ENTRIES_MAX, FILES, Journal, read_recent};
 use crate::server::control::port::EventBus;
@@ -96,6 +96,19 @@ fn journal_tells_how_the_previous_run_ended_whatever_came_before() {
             run(dir.path(), [started(3)], false);
             assert_eq!(read_recent(dir.path()).end_of_previous_run(), *expected, "{earlier:?}, then {previous:?}");
         }
+    }
+}
+
+#[test]
+fn journal_keeps_the_cause_of_a_halt_whatever_its_text_says() {
+    for cause in [HaltReason::Disk, HaltReason::NoSpace, HaltReason::Corrupt, HaltReason::Violation] {
+        let dir = tempfile::tempdir().expect("a temporary directory should be created");
+        let run_state = RunState::Halted { reason: "it stopped".to_owned().into(), cause: Some(cause) };
+        run(dir.path(), [ClusterEventKind::RunState { node: N1, run_state }], false);
+
+        let read = read_recent(dir.path()).entries.remove(0).kind;
+        let ClusterEventKind::RunState { run_state, .. } = read else { panic!("{read:?}") };
+        assert_eq!(run_state.halt_cause(), Some(cause));
     }
 }
 

@@ -137,3 +137,21 @@ impl Drop for Sequence {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The nodes would have forgotten such a session, and could not tell a retry from a new command.
+    #[test]
+    fn session_is_used_only_until_it_has_been_idle_for_too_long() {
+        let sessions = ClientSessions::default();
+        let mut now = ClusterTime::default();
+        sessions.opened(Index(7), now);
+        for _ in 0..3 {
+            now += IDLE_MAX;
+            assert!(sessions.assign(now).is_some());
+        }
+        assert!(sessions.assign(now + IDLE_MAX + ClusterDuration::from_micros(1)).is_none());
+    }
+}

@@ -195,3 +195,28 @@ impl Successors {
         sightings.max_by_key(|sighting| sighting.occupant == Occupant::Successor)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::lineage::Ancestry;
+
+    #[test]
+    fn mark_of_0_8_0_that_was_deleted_covers_its_successor_and_no_other() {
+        let ours = Lineage { cluster: 0x10, ancestry: Ancestry::default() };
+        let successor = |cluster| {
+            let ancestors = ours.as_ancestors(LogPosition::new(5, 1));
+            Lineage { cluster, ancestry: Ancestry { created_at_us: 100, ancestors, has_had_leader: true } }
+        };
+        let marked = Successors::read(|name| (name == SUPERSEDED_FILE).then(|| format!("host:1 {:032x}", 0x20)));
+        assert!(marked.has_found_any());
+
+        // The node has saved its record, and the operator deletes the mark.
+        let [_, (_, record)] = marked.files(true);
+        let mut unblocked = Successors::read(|name| if name == RECORD_FILE { record.clone() } else { None });
+        unblocked.meet(&ours, &successor(0x20), NodeId(2), "host:1", 200);
+        assert!(!unblocked.has_found_any());
+        unblocked.meet(&ours, &successor(0x30), NodeId(2), "host:1", 200);
+        assert!(unblocked.has_found_any());
+    }
+}

@@ -13,7 +13,7 @@ use raft_tui::recording::Recording;
 use raft_tui::util::sync::lock;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Runtime;
 
 use super::mock_cluster::{MEMBERS, MockCluster, Setup};
@@ -27,13 +27,16 @@ use crate::support::wait::eventually;
 /// Unlike [`SECRET`], it does not look like a token, so no filter can recognize it.
 const PASSWORD: &str = "opensesame0123456789opensesame";
 
+const REDIRECT: &[u8] =
+    b"HTTP/1.1 308 Permanent Redirect\r\nLocation: https://example.com/\r\nContent-Length: 0\r\n\r\n";
+
 /// What other servers reply to a request in clear text: TLS ports of Go and nginx, a TLS alert, a
 /// redirect to TLS, and unrelated web servers.
 const WRONG_REPLIES: [&[u8]; 6] = [
     b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n",
-    b"HTTP/1.1 400 Bad Request\r\nContent-Length: 45\r\n\r\nThe plain HTTP request was sent to HTTPS port",
+    b"HTTP/1.1 400 Bad Request\r\nConnection: close\r\nContent-Length: 45\r\n\r\nThe plain HTTP request was sent to HTTPS port",
     b"\x15\x03\x03\x00\x02\x02\x32",
-    b"HTTP/1.1 308 Permanent Redirect\r\nLocation: https://example.com/\r\nContent-Length: 0\r\n\r\n",
+    REDIRECT,
     b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}",
     b"HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n",
 ];
@@ -154,7 +157,7 @@ fn files(dir: &Path) -> BTreeSet<PathBuf> {
 /// A server that gives one reply to everything, and keeps what it receives.
 struct WrongPort {
     port: u16,
-    /// The bytes of each connection.
+    /// The bytes of each request.
     received: Arc<Mutex<Vec<Vec<u8>>>>,
 }
 
@@ -166,36 +169,52 @@ impl WrongPort {
         let kept = Arc::clone(&received);
         runtime.spawn(async move {
             loop {
-                let mut stream = accept(&listener).await;
-                let kept = Arc::clone(&kept);
-                tokio::spawn(async move {
-                    let mut bytes = vec![0; 4_096];
-                    let mut length = stream.read(&mut bytes).await.unwrap_or(0);
-                    // A client that stops at the reply has nothing more to say, and one that pipelines has said it.
-                    let _ = stream.write_all(reply).await;
-                    let _ = stream.shutdown().await;
-                    length += stream.read(&mut bytes[length..]).await.unwrap_or(0);
-                    lock(&kept).push(bytes[..length].to_vec());
-                });
+                tokio::spawn(Self::answer(accept(&listener).await, reply, Arc::clone(&kept)));
             }
         });
         Self { port, received }
     }
+
+    /// Answers each request of a connection. It keeps the connection open if the reply says so, as HTTP/1.1 does.
+    async fn answer(mut stream: TcpStream, reply: &[u8], received: Arc<Mutex<Vec<Vec<u8>>>>) {
+        let text = String::from_utf8_lossy(reply);
+        let stays_open = text.starts_with("HTTP/1.1") && !text.contains("Connection: close");
+
+        let mut bytes = vec![0; 4_096];
+        while let Ok(length @ 1..) = stream.read(&mut bytes).await {
+            lock(&received).push(bytes[..length].to_vec());
+            let _ = stream.write_all(reply).await;
+            if !stays_open {
+                let _ = stream.shutdown().await;
+            }
+        }
+    }
 }
 
-/// Runs a console until it has tried the port several times, and searches what the port has received.
-fn try_wrong_port(bench: &Bench, wrong: &WrongPort, line: &str) {
+/// Runs a console until it has sent that many requests, and searches what the port has received.
+fn try_wrong_port(bench: &Bench, wrong: &WrongPort, line: &str, requests: usize) {
     let mut command = bench.command(line);
     let log = fs::File::options().create(true).append(true).open(bench.dir.path().join("output"));
     let log = log.expect("the file should be created");
     command.stderr(log.try_clone().expect("the file should be shared")).stdout(log);
     let mut console = ChildGuard(command.spawn().expect("the program should start"));
-    eventually!(lock(&wrong.received).len() >= 4 || !matches!(console.0.try_wait(), Ok(None)), "{line}");
+    eventually!(lock(&wrong.received).len() >= requests || !matches!(console.0.try_wait(), Ok(None)), "{line}");
     drop(console);
 
     let received = std::mem::take(&mut *lock(&wrong.received));
     assert!(!received.is_empty(), "`{line}` did not try the port");
     bench.assert_clean(&format!("what `{line}` sent"), &received.concat());
+}
+
+/// The first round of polls needs no token. Its answers must not clear a connection for the later rounds.
+#[test]
+fn no_token_follows_on_a_connection_that_a_redirect_keeps_open() {
+    let runtime = Runtime::new().expect("the runtime should start");
+    let bench = Bench::new(&[]);
+    for engine in ["nomad", "consul"] {
+        let wrong = WrongPort::start(&runtime, REDIRECT);
+        try_wrong_port(&bench, &wrong, &format!("watch {engine}://127.0.0.1:{} --token-file secret", wrong.port), 60);
+    }
 }
 
 #[test]
@@ -221,7 +240,7 @@ fn no_secret_reaches_a_port_that_is_not_a_plain_server_of_its_kind() {
             lines.push(format!("watch 127.0.0.1:1 --proxy {} RAFT_TUI_PROXY_PASSWORD=%", proxy.replace(":%", "")));
         }
         for line in &lines {
-            try_wrong_port(&bench, &wrong, line);
+            try_wrong_port(&bench, &wrong, line, 4);
         }
         bench.search_files();
         lines.len()

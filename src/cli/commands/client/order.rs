@@ -180,6 +180,16 @@ mod tests {
     }
 
     #[test]
+    fn line_that_is_read_later_waits_for_the_open_lines_of_its_key() {
+        let mut order = order_of(&["a", "a"], &[1]);
+        assert_eq!(order.end(1, Ending::Settled), released(&[2], &[]));
+        assert_eq!(order.add(3, Scope::Key("a".into()), 3), None);
+        assert_eq!(order.end(2, Ending::Settled), released(&[3], &[]));
+        assert_eq!(order.add(4, Scope::Prefix("a".into()), 4), None);
+        assert_eq!(order.end(3, Ending::Settled), released(&[4], &[]));
+    }
+
+    #[test]
     fn listing_runs_between_the_earlier_and_the_later_lines_of_its_prefix() {
         let mut order = order_of(&["a1", "a2", "b", "a*", "a3", "c", "d*"], &[1, 2, 3, 6, 7]);
         assert_eq!(order.end(2, Ending::Settled), released(&[], &[]));

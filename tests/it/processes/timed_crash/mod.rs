@@ -78,6 +78,20 @@ fn crash_ends_at_its_time_at_heal_and_without_its_console() {
     assert!(!why.contains_all(&["has restarted"]) && !why.contains_all(&["keeps restarting"]), "{why:?}");
 }
 
+/// The console is gone, so it cannot send its faults again. A node that has kept them says when they end.
+#[test]
+fn node_keeps_its_other_faults_through_a_crash() {
+    let nodes = Nodes::start(1, FAILOVER);
+    let (mut owner, mut crasher) = (nodes.console(), nodes.console());
+    owner.request_all_ok(&["slow-disk n1 1ms", "skew-clock n1 2"]);
+    crasher.request_ok("crash n1 for 10m");
+    owner.kill();
+    crasher.request_all_ok(&["restart n1", "wait leader"]);
+
+    let audit = || std::fs::read_to_string(nodes.path("n1/audit.log")).unwrap();
+    eventually!(["heal slow-disk n1", "heal skew-clock n1"].iter().all(|end| audit().contains(end)), "{}", audit());
+}
+
 #[test]
 #[ignore = "real time"]
 fn node_that_an_injected_disk_fault_has_halted_waits_for_its_restart() {

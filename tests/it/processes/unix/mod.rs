@@ -1,5 +1,6 @@
 //! Table-driven tests of the behavior that all commands share: pipes, inputs, outputs and settings.
 
+mod directories;
 mod inputs;
 mod keys;
 mod outputs;
