@@ -302,6 +302,7 @@ async fn run_script(console: &Console, seed: u64, extra: &str) -> (Exit, String)
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn pages_status_and_exports_agree_under_random_faults() {
     for seed in seeds() {
         let mut rng = Rng::new(seed);

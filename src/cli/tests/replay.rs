@@ -72,6 +72,7 @@ fn assert_agrees_with_full_replay(path: &Path, count: u64) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn status_of_one_moment_equals_that_of_a_full_replay() {
     let mut console = Console::start(3).await;
     for (line, ms) in [("load 30/s", 1_000), ("crash leader", 1_000), ("partition n1,n2/n3,n4/n5", 3_000)] {

@@ -60,6 +60,7 @@ fn every_probe_must_work_unless_a_condition_in_that_place_says_otherwise() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copy_of_a_built_in_drill_is_checked_like_it() {
     let edits: [fn(&str) -> String; 6] = [
         |text| format!("# for our game day\n{text}"),

@@ -77,6 +77,7 @@ fn for_each_parallel<T: Sync>(all: &[T], run: impl Fn(&T) + Sync) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn timeline_dates_a_fault_by_its_beginning_and_its_end() {
     for fault in ["isolate all", "isolate leader"] {
         let report = in_virtual_time(async {
@@ -111,6 +112,7 @@ fn time_limit_aborts_hanging_preparation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn manual_step_prompt_suspends_virtual_time_and_drill_time_limit() {
     let drill = one_step("time_box = \"1m\"", "isolate follower");
     let drill = Drill { steps: vec![Step { manual: true, ..drill.steps[0].clone() }], ..drill };

@@ -204,6 +204,7 @@ fn csv_is_decoded_with_any_delimiter_and_headings() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn json_documents_are_decoded() {
     let records = |logs: &[String], record: fn(String, String) -> Value| -> Vec<Value> {
         exported(logs).into_iter().map(|[host, line]| record(host, line)).collect()

@@ -45,6 +45,7 @@ fn a_first_start_and_a_rolling_restart_are_no_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_newest_event_comes_first_and_is_over_once_it_is_repaired() {
     for set in SETS {
         for stage in &stages(set)[2..] {

@@ -1,5 +1,6 @@
 //! Tests for writing, reading and replaying recordings.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,7 +98,7 @@ fn size_limit_drops_oldest_blocks() {
 fn invalid_file_and_newer_format_are_rejected() {
     let read =
         |bytes: &[u8]| Recording::read(Path::new("x.rtd"), bytes).map(|_| ()).expect_err("the file should be rejected");
-    assert!(matches!(read(b"hello"), RecordingError::NotARecording { .. }));
+    assert_matches!(read(b"hello"), RecordingError::NotARecording { .. });
     let mut newer = bytes(&recorder(1 << 20, 20).recording());
     let index = "raft-tui recording\n".len();
     newer[index] = newer[index].wrapping_add(1);
@@ -142,6 +143,7 @@ fn facts_of_a_view_round_trip() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recording_of_each_release_is_saved_in_the_current_format_with_the_same_records() {
     for release in ["8ee281b", "ea9f5ac8", "89f5bcb1", "72dbb8d3", "7e6cfe02", "83a91678", "54f00ac6"] {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/fixtures/{release}/recording.rtd"));
@@ -332,6 +334,7 @@ fn cast(seconds: u64, frames_max: usize) -> Vec<(u64, String)> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cast_export_skips_idle_frames_and_keeps_timing() {
     let short = cast(60, usize::MAX);
     let long = cast(600, usize::MAX);

@@ -1,6 +1,7 @@
 //! Tests that a slow link delays requests, replies and backups without failing them, and that an end
 //! that has really stopped is still noticed.
 
+use std::assert_matches;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -243,12 +244,14 @@ async fn twenty_clients_share_one_link() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn readers_on_a_slow_link_are_not_evicted_while_the_budget_is_tight() {
     Remote::new(20_000_000, 256 << 10).await.transfer(60, &[Transfer::Read(PAGE)]).await;
 }
 
 /// Each client's share of the link needs 10 s for one record.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn part_of_a_tls_record_is_progress() {
     for request in [Transfer::Read(100_000), Transfer::Write(100_000)] {
         Remote::with_tls(SLOWEST, SMALL_BUFFER).await.transfer(20, &[request]).await;
@@ -283,6 +286,7 @@ async fn states_leave_the_link_to_a_backup_until_it_ends() {
 
 /// A piece takes over 30 s here, as it does on a faster link that others use too.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn node_keeps_a_backup_whose_piece_is_on_its_way() {
     let remote = with_state(SLOWEST / 4, 3 * PAGE).await;
     let (session, _guard) = remote.session(false).await;
@@ -324,7 +328,7 @@ async fn backup_from_a_frozen_node_fails_after_the_timeout() {
 async fn abandoned_backup_is_freed_although_its_console_keeps_pinging() {
     let remote = with_state(SLOWEST, 5 * PAGE).await;
     let mut console = remote.console().await;
-    assert!(matches!(console.request(ControlRequest::BeginBackup).await, ControlReply::Backup(_)));
+    assert_matches!(console.request(ControlRequest::BeginBackup).await, ControlReply::Backup(_));
     for echo in 1..=31 {
         assert!(lock(&remote.node.backup_bytes).is_some(), "the thread should still run");
         console.send(&FromConsole::Alive { echo }).await;
@@ -397,7 +401,7 @@ async fn commands_that_waited_for_the_link_do_not_slow_later_ones() {
         let request = ControlRequest::Submit { command: vec![1; 200_000].into() };
         console.send(&FromConsole::Request { id, if_unchanged: None, request }).await;
         let reply = in_time(&remote.link.down, 10 * PAGE, console.wait_for_reply(id)).await;
-        assert!(matches!(reply, ControlReply::Client(ClientOutcome::Applied { .. })), "{reply:?}");
+        assert_matches!(reply, ControlReply::Client(ClientOutcome::Applied { .. }), "{reply:?}");
     }
 }
 

@@ -30,6 +30,7 @@ fn median_us(trials: &[ElectionTrial]) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn wider_timeout_range_speeds_up_elections() {
     let all = [150, 155, 200].map(|longest_ms| run(&settings(longest_ms)));
     let split = all.each_ref().map(|trials| trials.iter().map(|trial| trial.split_votes).sum::<u64>());

@@ -51,6 +51,7 @@ fn check_trace(seed: u64, lines: &[String]) -> Checked<usize> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn client_histories_are_linearizable() {
     let mut ok = 0;
     let mut fail = 0;

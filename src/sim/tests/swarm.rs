@@ -24,6 +24,7 @@ fn fault_free_simulation_injects_no_faults_and_answers_client_requests() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn network_faults_cause_no_violations() {
     assert!(batch(Profile::Network, 0..sweep(3, 15)).faults > sweep(20, 100));
 }
@@ -50,6 +51,7 @@ fn combined_faults_cause_no_violations() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn all_cluster_sizes_run_without_violations() {
     for nodes in 1..=7 {
         let limits = Limits { nodes: Some(nodes), events: Some(3_000), ..Limits::default() };

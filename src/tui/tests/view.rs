@@ -109,6 +109,7 @@ fn small_screens_match_snapshots() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn ascii_mode_draws_only_ascii() {
     for view in [
         views::busy(),

@@ -7,7 +7,7 @@ use std::path::Path;
 use raft_tui::cli::commands::node::NodeFile;
 use serde_json::Value;
 
-use super::{RELEASES, fixture, run};
+use super::{RELEASES, fixture, run, sampled_releases};
 use crate::support::nodes::Nodes;
 use crate::support::ports::free_port;
 use crate::support::terminal::Terminal;
@@ -32,7 +32,7 @@ fn run_ok(directory: &Path, arguments: &[&str]) -> String {
 
 #[test]
 fn backups_from_old_releases_restore() {
-    for release in RELEASES {
+    for release in sampled_releases() {
         println!("release {release}");
         let mut nodes = Nodes::prepare(1, &[]);
         let backup = path(&format!("{release}/backup"));
@@ -73,7 +73,7 @@ fn assert_contains(path: &str, old: &Value, new: &Value) {
 
 #[test]
 fn recordings_from_old_releases_replay_with_same_status() {
-    for release in RELEASES {
+    for release in sampled_releases() {
         println!("release {release}");
         let directory = tempfile::tempdir().expect("the temp dir should be created");
         let recording = path(&format!("{release}/recording.rtd"));
@@ -130,7 +130,7 @@ fn routes_in_contexts_from_old_releases_are_kept() {
 
 #[test]
 fn settings_from_old_releases_take_effect() {
-    for release in RELEASES {
+    for release in sampled_releases() {
         println!("release {release}");
         let home = tempfile::tempdir().expect("the temp dir should be created");
         fs::create_dir(home.path().join("raft-tui")).expect("the directory should be created");

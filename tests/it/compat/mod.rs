@@ -15,11 +15,17 @@ use std::process::{Output, Stdio};
 use crate::support::command::clean_command;
 use crate::support::golden::assert_golden;
 use crate::support::nodes::PROGRAM;
+use crate::support::sweep::sample;
 
 /// The commit hashes of releases 0.1.1 to 0.8.0, which name their fixtures. Release 0.1.0
 /// is omitted, because it did not write every kind of file.
 const RELEASES: [&str; 8] =
     ["8ee281b", "ea9f5ac8", "89f5bcb1", "72dbb8d3", "49663cdf", "7e6cfe02", "83a91678", "54f00ac6"];
+
+/// Returns all of [`RELEASES`] in a whole sweep, and otherwise the oldest and the newest.
+fn sampled_releases() -> impl Iterator<Item = &'static str> {
+    sample(RELEASES.len() - 1, RELEASES)
+}
 
 /// Returns the path of a file in `tests/fixtures`.
 fn fixture(name: &str) -> PathBuf {

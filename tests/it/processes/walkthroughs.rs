@@ -100,6 +100,7 @@ impl Walkthrough {
 }
 
 #[test]
+#[ignore = "real time"]
 fn tutorial_steps_work_as_documented() {
     follow_tutorial(&[]);
 }

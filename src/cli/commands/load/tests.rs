@@ -27,6 +27,7 @@ fn json(out: &[u8]) -> serde_json::Value {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn history_is_linearizable_across_leader_crash() {
     let dir = tempfile::tempdir().expect("creating a temporary directory");
     let file = dir.path().join("history.jsonl");

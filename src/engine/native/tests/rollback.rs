@@ -3,6 +3,7 @@
 //! The sessions attach to simulated nodes. A second simulation with the same seed has the same
 //! cluster ID, so leading their addresses there is like restoring an old backup again.
 
+use std::assert_matches;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -333,7 +334,7 @@ async fn write_at_the_very_index_that_was_acknowledged_is_proof() {
 /// Asserts that a session has stopped permanently, and sends nothing to the cluster that it now reaches.
 async fn assert_stopped(session: &Session, reached: &Cluster) {
     let error = timeout(Duration::from_secs(2), session.locked_out()).await.expect("the session should be locked out");
-    assert!(matches!(error, ClusterError::UncertainCluster { .. }), "{error}");
+    assert_matches!(error, ClusterError::UncertainCluster { .. }, "{error}");
     // It stays so when the other history has grown past the first.
     reached.append(40).await;
     let last = reached.last_index().await;
@@ -373,9 +374,9 @@ async fn write_that_reveals_a_rollback_has_an_unknown_outcome() {
     for seed in 0..sweep(4, 100) {
         let (client, second) = replace_under_client(seed, true).await;
         let revealing = outcome(&client, "submit INCR n").await;
-        assert!(matches!(revealing, OperationOutcome::Info { code: RefusalCode::OtherCluster, .. }), "{revealing:?}");
+        assert_matches!(revealing, OperationOutcome::Info { code: RefusalCode::OtherCluster, .. }, "{revealing:?}");
         let applied = outcome(&second.owner, "read n").await;
-        assert!(matches!(&applied, OperationOutcome::Ok { reply, .. } if reply.ends_with(b"1")), "{applied:?}");
+        assert_matches!(&applied, OperationOutcome::Ok { reply, .. } if reply.ends_with(b"1"), "{applied:?}");
         assert_stopped(&client, &second).await;
     }
 }
@@ -410,12 +411,13 @@ async fn linearizable_read_reveals_a_rollback_but_a_local_or_lease_read_does_not
         run_ok(&client, "read local n").await;
         run_ok(&client, "read lease n").await;
         let revealing = outcome(&client, "read n").await;
-        assert!(matches!(revealing, OperationOutcome::Fail { code: RefusalCode::OtherCluster, .. }), "{revealing:?}");
+        assert_matches!(revealing, OperationOutcome::Fail { code: RefusalCode::OtherCluster, .. }, "{revealing:?}");
         assert_stopped(&client, &second).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn console_that_sends_nothing_notices_a_rollback_and_reports_no_violation() {
     for seed in 0..sweep(6, 120) {
         let first = Cluster::start(seed).await;

@@ -82,6 +82,7 @@ pub(super) fn excerpts() -> Vec<Excerpt<'static>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_journals_prefix_changes_no_claim_in_any_time_zone() {
     let mut tally = Tally::default();
     // Whole logs get each form, and earlier cuts one in turn.

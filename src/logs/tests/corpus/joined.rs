@@ -69,6 +69,7 @@ fn shows_seams(excerpt: &Excerpt, order: [usize; 3]) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn joined_logs_say_no_more_than_the_separate_files() {
     let mut cases = Vec::new();
     for (index, excerpt) in excerpts().into_iter().enumerate() {

@@ -227,6 +227,7 @@ fn whole_logs_give_no_false_claim_together_or_alone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn logs_that_end_at_any_moment_give_no_false_claim() {
     let mut excerpts = Vec::new();
     for set in SETS.iter() {

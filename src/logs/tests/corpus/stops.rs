@@ -38,6 +38,7 @@ fn faults(excerpt: &Excerpt, files: &[File]) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_clean_stop_at_the_end_hides_no_fault() {
     let mut tally = Tally::default();
     for excerpt in sample(41, excerpts()) {

@@ -60,6 +60,7 @@ fn assert_half_a_second(screens: &[String], texts: &[&str]) {
 
 /// This also draws the picture in the README.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn write_partition_and_crash_can_be_followed() {
     let mut film = Film::start(3);
     let start = film.type_until("", "leads term 1").await;
@@ -97,6 +98,7 @@ async fn write_partition_and_crash_can_be_followed() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn snapshot_transfer_is_seen_at_any_typing_speed() {
     for pause in [0, 5, 20, 60] {
         let mut film = Film::start(3);

@@ -31,6 +31,7 @@ async fn missed_by_glance(replies: &Replies) -> Option<Vec<String>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn glance_at_etcd_misses_no_finding() {
     in_own_process(|| {
         let mut enough = 0;

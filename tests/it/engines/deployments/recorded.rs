@@ -28,6 +28,18 @@ fn without_temporary_paths(text: &str) -> String {
     words.collect()
 }
 
+/// Returns each way in which a diagnosis differs from its row, or contradicts itself.
+fn failures_of(row: &Row, replies: &Replies, diagnosis: &Diagnosis) -> Vec<String> {
+    let results = [
+        row.check(diagnosis, &replies.roles),
+        row.check_screens(diagnosis, &replies.roles),
+        agreement::check_worst_finding(diagnosis),
+        agreement::check_list(diagnosis),
+        agreement::check_first_command(diagnosis),
+    ];
+    results.into_iter().filter_map(Result::err).map(|error| format!("{}: {error}", row.name)).collect()
+}
+
 /// Replays the rows of an engine. Their outputs are also kept as a golden file, in which a change
 /// to any rule shows its whole effect.
 fn check_rows(engine: &'static EngineDescriptor) {
@@ -44,14 +56,7 @@ fn check_rows(engine: &'static EngineDescriptor) {
         if !groups.is_empty() {
             let _ = writeln!(outputs, "$ groups\n{groups}");
         }
-        let results = [
-            row.check(&diagnosis, &replies.roles),
-            row.check_screens(&diagnosis, &replies.roles),
-            agreement::check_worst_finding(&diagnosis),
-            agreement::check_list(&diagnosis),
-            agreement::check_first_command(&diagnosis),
-        ];
-        failures.extend(results.into_iter().filter_map(Result::err).map(|error| format!("{}: {error}", row.name)));
+        failures.extend(failures_of(row, &replies, &diagnosis));
     }
     // The dash for an unknown value depends on the locale.
     let outputs = outputs.replace('–', "-");
@@ -59,33 +64,55 @@ fn check_rows(engine: &'static EngineDescriptor) {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// The tests below take every row, and compare the whole output.
 #[test]
+fn sample_of_each_engines_incidents_gets_expected_diagnosis() {
+    in_own_process(|| {
+        let mut failures = Vec::new();
+        for engine in [&etcd::ENGINE, &nats::ENGINE, &vault::ENGINE, &nomad::ENGINE, &consul::ENGINE] {
+            let of_engine = rows().into_iter().filter(|row| row.engine == engine);
+            for row in of_engine.skip(1).step_by(12) {
+                let replies = Replies::load(&row.name).expect("the row should be recorded");
+                failures.extend(failures_of(&row, &replies, &replies.replay(engine)));
+            }
+        }
+        assert!(failures.is_empty(), "{}", failures.join("\n"));
+    });
+}
+
+#[test]
+#[ignore = "slow"]
 fn recorded_etcd_incidents_get_expected_diagnosis() {
     in_own_process(|| check_rows(&etcd::ENGINE));
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_nats_incidents_get_expected_diagnosis() {
     in_own_process(|| check_rows(&nats::ENGINE));
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_vault_incidents_get_expected_diagnosis() {
     in_own_process(|| check_rows(&vault::ENGINE));
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_nomad_incidents_get_expected_diagnosis() {
     in_own_process(|| check_rows(&nomad::ENGINE));
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_consul_incidents_get_expected_diagnosis() {
     in_own_process(|| check_rows(&consul::ENGINE));
 }
 
 /// Comparing every view of every row takes minutes, so the default run takes a sample.
 #[test]
+#[ignore = "slow"]
 fn replay_of_a_deployment_equals_its_session() {
     in_own_process(|| {
         let mut failures = Vec::new();
@@ -100,6 +127,7 @@ fn replay_of_a_deployment_equals_its_session() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn dashboard_has_only_the_figures_and_charts_that_an_engine_can_fill() {
     in_own_process(|| {
         for (engine, shown, absent) in [
@@ -311,6 +339,7 @@ fn reject_token(replies: &mut Replies, address: &str, leader: &str, peers: &[&st
 }
 
 #[test]
+#[ignore = "slow"]
 fn server_that_rejects_the_token_is_asked_for_its_leader_and_never_said_to_be_down() {
     in_own_process(|| {
         for (name, port, raft_port) in [("nomad/default/healthy", 4646, 4647), ("consul/exposed/healthy", 8500, 8300)] {

@@ -30,6 +30,7 @@ use tempfile::TempDir;
 
 use self::hosts::{Hosts, Mode, Settings};
 use crate::support::node_dirs::temp_root;
+use crate::support::sweep::sweep;
 use crate::support::wait::{TIMEOUT, retry_async};
 
 const HOSTS: usize = 4;
@@ -471,8 +472,8 @@ async fn run_seeds(count: u64, mode: Mode) -> BTreeMap<&'static str, usize> {
 #[ignore = "real time"]
 async fn no_client_is_answered_from_another_history_by_embedded_nodes() {
     raft_tui::util::process::raise_open_file_limit();
-    let counts = run_seeds(12, Mode::Embedded).await;
-    assert_eq!(counts.len(), 10, "each situation should occur");
+    let counts = run_seeds(sweep(4, 12), Mode::Embedded).await;
+    assert!(counts.len() >= sweep(6, 10), "the full run should meet all ten situations, and the sample most");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

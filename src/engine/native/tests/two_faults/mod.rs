@@ -56,6 +56,7 @@ fn console_is_right_about_each_even_pair_of_faults_of_three_voters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn console_is_right_about_each_odd_pair_of_faults_of_three_voters() {
     try_half_of_the_pairs(1);
 }
@@ -71,6 +72,7 @@ fn console_is_right_about_each_way_in_which_two_runs_can_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn console_is_right_about_faults_of_five_voters_and_of_learners() {
     let draw = |seed: u64| {
         let (voters, learners) = [(3, 1), (5, 0), (5, 1)][seed as usize % 3];

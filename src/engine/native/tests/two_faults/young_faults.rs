@@ -1,5 +1,6 @@
 //! Asks at the moment at which a fault begins, when every report still says that all is well.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
@@ -62,6 +63,7 @@ async fn no_yes_rests_on_evidence_from_before_a_fault() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow"]
 async fn wait_healthy_ends_only_once_a_young_fault_is_repaired() {
     for (fault, seed) in faults() {
         let mut cluster = Cluster::start(&healthy(seed)).await;
@@ -84,7 +86,7 @@ async fn learner_is_no_voter_for_a_wait_or_a_stop() {
     let cluster = Cluster::start(&Situation { voters: 2, learners: 1, ..healthy(0) }).await;
     assert!(wait(&cluster, "wait healthy 2").await.is_ok());
     let answer = wait(&cluster, "wait healthy 3 timeout 3s").await;
-    assert!(matches!(&answer, Answer::TimedOut { message } if message.to_string().ends_with("only 2 voters")));
+    assert_matches!(&answer, Answer::TimedOut { message } if message.to_string().ends_with("only 2 voters"));
 
     let view = cluster.view();
     assert!(

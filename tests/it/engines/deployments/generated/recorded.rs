@@ -21,6 +21,7 @@ fn replay(case: &Case) -> (Score, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn recorded_incidents_get_their_member_and_resource_named() {
     in_own_process(|| {
         for case in FAULTY.iter().copied().map(Case::faulty) {

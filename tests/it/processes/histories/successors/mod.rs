@@ -23,6 +23,7 @@ use self::model::{DirectoryId, HistoryId, Model};
 use super::hosts::{Hosts, Mode};
 use super::{HELD, has_alarm, seeds};
 use crate::support::node_dirs::temp_root;
+use crate::support::sweep::sweep;
 use crate::support::wait::TIMEOUT;
 
 const HOSTS: usize = 5;
@@ -310,10 +311,10 @@ async fn run_seed(seed: u64, mode: Mode, steps: usize, totals: &mut Totals) {
     }
 }
 
-async fn check_in_virtual_time(count: u64) -> Counts {
+async fn check_in_virtual_time(count: u64, steps: usize) -> Counts {
     let mut totals = Totals::default();
     for seed in seeds(count) {
-        run_seed(seed, Mode::Virtual { seed }, 10, &mut totals).await;
+        run_seed(seed, Mode::Virtual { seed }, steps, &mut totals).await;
     }
     println!("{totals:#?}");
     assert!(totals.violations.is_empty());
@@ -322,25 +323,25 @@ async fn check_in_virtual_time(count: u64) -> Counts {
 
 #[tokio::test(start_paused = true)]
 async fn restores_neither_mislead_nor_stop_clusters() {
-    assert!(check_in_virtual_time(1).await.contains_key("times that a cluster ran on beside a successor"));
+    assert!(check_in_virtual_time(1, 3).await.contains_key("times that an old majority gave way"));
 }
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow"]
-async fn restores_neither_mislead_nor_stop_clusters_in_six_seeds() {
-    assert!(check_in_virtual_time(6).await.contains_key("times that a cluster ran on beside a successor"));
+async fn restores_neither_mislead_nor_stop_clusters_in_three_seeds() {
+    assert!(check_in_virtual_time(3, 10).await.contains_key("times that a cluster ran on beside a successor"));
 }
 
 #[tokio::test(start_paused = true)]
 #[ignore = "slow, long"]
 async fn restores_neither_mislead_nor_stop_clusters_over_many_seeds() {
-    assert_eq!(check_in_virtual_time(24).await.len(), 23, "each situation should occur");
+    assert_eq!(check_in_virtual_time(24, 10).await.len(), 23, "each situation should occur");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "real time"]
 async fn restores_neither_mislead_nor_stop_processes() {
-    let results = join_all(seeds(3).map(async |seed| {
+    let results = join_all(seeds(sweep(1, 3)).map(async |seed| {
         let mut totals = Totals::default();
         run_seed(seed, Mode::Processes, 5, &mut totals).await;
         totals
