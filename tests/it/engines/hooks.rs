@@ -41,8 +41,7 @@ fn hook_drill_kills_etcd_leader_only_with_access_arm_and_yes_flags() {
         assert!(ran.code == 77 && ran.contains_all(&[missing]), "{ran:?}");
     }
     // The hooks would break the context's cluster, while the drill watches another.
-    let elsewhere =
-        cluster.run(&format!("drill run kill-leader {ALLOWED} --context lan --endpoints etcd://127.0.0.1:1"));
+    let elsewhere = cluster.run(&format!("drill run kill-leader {ALLOWED} --endpoints etcd://127.0.0.1:1"));
     assert!(elsewhere.code == 77 && elsewhere.contains_all(&["omit --endpoints"]), "{elsewhere:?}");
     holds(&cluster, "kill-leader", "a new start time");
     let file = cluster.0.path("contexts.toml");
