@@ -4,7 +4,7 @@
 # Usage: tests/coverage.sh          it needs `rustup component add llvm-tools`
 #
 # It prints a row for each file, and writes target/coverage/html/index.html and target/coverage/lcov.info.
-# The counters slow the program and write a file, which a few tests notice. So a failed test does not stop it.
+# It prints failed tests, but still reports: the counters slow the program, and .ci/run judges the tests.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
