@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::drill::verify::proof::{FaultClaim, FaultProof, Measurements, take_readings};
 use crate::model::{ClusterView, ConnectionInfo, Dropped, PeerTraffic, ProbeCounts, RunState, Traffic, grammar};
-use crate::raft::{Epoch, NodeId};
+use crate::raft::{Epoch, Index, NodeId};
 use crate::support::{probes, views};
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
 
@@ -324,9 +324,64 @@ fn fault_that_nothing_has_measured_is_unverified() {
         "bandwidth n1<>n2 10kB/s",
         "slow-disk n1 50ms",
         "skew-clock n1 2",
+        "corrupt n1<>n2 10%",
+        "flip-byte n1 log",
+        "fail-disk n1",
     ];
     for fault in faults {
         let unmeasured = proof(fault, |measured| *measured = Measurements::default());
         assert!(!unmeasured.verified, "{fault}: {unmeasured:?}");
+    }
+}
+
+#[test]
+fn overload_is_verified_by_the_commit_rate_only_if_all_four_readings_have_one() {
+    let at = |commit: Option<u64>| {
+        let mut view = views::healthy(3);
+        view.nodes.iter_mut().for_each(|node| node.commit = commit.map(Index));
+        take_readings(&view)
+    };
+    let verify = |commits: [Option<u64>; 4]| {
+        let [long_before, before, early, late] = commits.map(at);
+        let second = Duration::from_secs(1);
+        let timed = Measurements { baseline_duration: second, duration: second, ..Measurements::default() };
+        FaultClaim::Overload.verify(&Measurements { long_before, before, early, late, ..timed })
+    };
+
+    let rising = verify([1_000, 1_100, 1_100, 2_100].map(Some));
+    assert!(rising.verified);
+    assert_eq!(rising.evidence, "1000 entries per second were committed (baseline: 100)");
+
+    let steady = [1_000, 1_100, 1_100, 1_200].map(Some);
+    assert!(!verify(steady).verified);
+    for unknown in 0..4 {
+        let mut commits = steady;
+        commits[unknown] = None;
+        let proof = verify(commits);
+        assert!(!proof.verified && proof.evidence.starts_with("no node reported"), "{commits:?}: {proof:?}");
+    }
+}
+
+#[test]
+fn corruption_is_verified_only_by_messages_discarded_during_the_fault() {
+    let at = |malformed: Option<u64>| {
+        let mut view = views::healthy(3);
+        let traffic = malformed.map(|malformed| Traffic { malformed, ..Traffic::default() });
+        views::change(&mut view.nodes[0], |native| native.traffic = traffic);
+        take_readings(&view)
+    };
+    for (counts, expected) in [
+        ([Some(5), Some(5), Some(5), Some(9)], true),
+        ([Some(5), Some(5), Some(5), Some(5)], false),
+        // The link was bad before the fault.
+        ([Some(1), Some(5), Some(5), Some(9)], false),
+        // The five are from before the drill.
+        ([Some(5), Some(5), None, Some(5)], false),
+        ([Some(5), None, Some(5), Some(9)], false),
+    ] {
+        let [long_before, before, early, late] = counts.map(at);
+        let measured = Measurements { long_before, before, early, late, ..Measurements::default() };
+        let proof = proof("corrupt n3>n1 10%", |all| *all = measured);
+        assert_eq!(proof.verified, expected, "{counts:?}: {proof:?}");
     }
 }

@@ -164,13 +164,13 @@ pub(crate) struct Reading {
     damage: Option<String>,
     /// The time on the node's own clock.
     clock: ClusterTime,
-    commit: u64,
+    commit: Option<u64>,
     /// The age of the node's last report, or `None` for an in-process node.
     age: Option<Duration>,
     /// The number of messages received from each peer, or bytes for an external engine.
     received: BTreeMap<NodeId, u64>,
     /// The number of malformed messages that the node discarded.
-    malformed: u64,
+    malformed: Option<u64>,
     /// The probe statistics for the link from each peer.
     probed: BTreeMap<NodeId, ProbedLink>,
 }
@@ -234,10 +234,10 @@ pub(crate) fn take_readings(view: &ClusterView) -> BTreeMap<NodeId, Reading> {
             halt_cause: node.run_state.halt_cause(),
             damage: node.native.as_ref().and_then(|native| native.damage.clone()),
             clock,
-            commit: node.commit.map_or(0, |index| index.0),
+            commit: node.commit.map(|index| index.0),
             age: node.connection.as_ref().and_then(|reach| reach.age),
             received: messages.chain(bytes).collect(),
-            malformed: traffic.map_or(0, |traffic| traffic.malformed),
+            malformed: traffic.map(|traffic| traffic.malformed),
             probed: node.environment.links.iter().map(|link| (link.peer, probed(link, clock))).collect(),
         };
         (node.id, reading)
@@ -565,9 +565,7 @@ fn verify_slow_disk(nodes: &[NodeId], delay: ClusterDuration, measured: &Measure
     // Cap the expected delay at the fault's duration, because no longer wait can be observed.
     let wanted = whole_micros(PACE.to_real(delay).min(measured.duration) / 4);
     for node in nodes {
-        let mut waits = measured.write_waits.get(node).cloned().unwrap_or_default();
-        waits.sort_unstable();
-        let Some(&median) = waits.get(waits.len() / 2) else {
+        let Some(median) = measured.write_waits.get(node).and_then(|waits| median(waits)) else {
             return FaultProof::missing(format!("no disk write on {node} was timed"));
         };
         let message = format!("the median wait for a disk write on {node} was {}", duration(median));
@@ -616,26 +614,43 @@ fn verify_disk_corruption(nodes: &[NodeId], measured: &Measurements) -> FaultPro
 
 /// Verifies that the commit rate rose sharply, or that requests were queued or refused.
 fn verify_overload(measured: &Measurements) -> FaultProof {
-    let highest =
-        |readings: &BTreeMap<NodeId, Reading>| readings.values().map(|reading| reading.commit).max().unwrap_or(0);
-    let commit_rate = |from, to, took| per_second(highest(to).saturating_sub(highest(from)), took);
+    let mut is_overloaded = false;
+    let mut evidence = Vec::new();
+
     let baseline = commit_rate(&measured.long_before, &measured.before, measured.baseline_duration);
     let committed = commit_rate(&measured.early, &measured.late, measured.duration);
-    let [before, during] = measured.queues.each_ref().map(|all| {
-        let mut all = all.clone();
-        all.sort_unstable();
-        all.get(all.len() / 2).copied().unwrap_or(0)
-    });
-    let refused = if measured.was_busy { ", with some refused as busy" } else { "" };
-    let waited = during >= OVERLOAD_FACTOR * before + OVERLOAD_QUEUE_MARGIN;
-    let message = format!(
-        "{committed} entries per second were committed (baseline: {baseline}); the leader's median queue \
-         was {during} requests{refused} (baseline: {before})"
-    );
-    FaultProof::found_if(
-        committed > OVERLOAD_FACTOR * baseline + OVERLOAD_COMMIT_MARGIN || waited || measured.was_busy,
-        message,
-    )
+    if let (Some(baseline), Some(committed)) = (baseline, committed) {
+        is_overloaded |= committed > OVERLOAD_FACTOR * baseline + OVERLOAD_COMMIT_MARGIN;
+        evidence.push(format!("{committed} entries per second were committed (baseline: {baseline})"));
+    }
+
+    // Only raft-tui's own nodes report a queue.
+    if let [Some(before), Some(during)] = measured.queues.each_ref().map(|samples| median(samples)) {
+        is_overloaded |= during >= OVERLOAD_FACTOR * before + OVERLOAD_QUEUE_MARGIN;
+        evidence.push(format!("the leader's median queue was {during} requests (baseline: {before})"));
+    }
+
+    if measured.was_busy {
+        is_overloaded = true;
+        evidence.push("some requests were refused as busy".to_owned());
+    }
+
+    if evidence.is_empty() {
+        return FaultProof::missing("no node reported its commits or its queue, both before and during the fault");
+    }
+    FaultProof::found_if(is_overloaded, evidence.join("; "))
+}
+
+/// Returns how many entries were committed per second between two readings, or `None` if that is unknown.
+fn commit_rate(first: &BTreeMap<NodeId, Reading>, last: &BTreeMap<NodeId, Reading>, took: Duration) -> Option<u64> {
+    let highest = |readings: &BTreeMap<NodeId, Reading>| readings.values().filter_map(|reading| reading.commit).max();
+    Some(per_second(highest(last)?.saturating_sub(highest(first)?), took))
+}
+
+fn median<T: Copy + Ord>(samples: &[T]) -> Option<T> {
+    let mut sorted = samples.to_vec();
+    sorted.sort_unstable();
+    sorted.get(sorted.len() / 2).copied()
 }
 
 /// Returns whether `rule` affects messages without dropping all of them.
@@ -756,13 +771,21 @@ fn verify_bandwidth(links: &[(NodeId, NodeId)], limit: u64, measured: &Measureme
 /// Verifies that the receivers discarded corrupt messages during the fault, and none before it.
 fn verify_message_corruption(links: &[(NodeId, NodeId)], measured: &Measurements) -> FaultProof {
     let receivers: BTreeSet<_> = links.iter().map(|(_, to)| to).collect();
-    let discarded = |first: &BTreeMap<NodeId, Reading>, last: &BTreeMap<NodeId, Reading>| -> u64 {
-        let count =
-            |readings: &BTreeMap<NodeId, Reading>, node| readings.get(node).map_or(0, |reading| reading.malformed);
-        receivers.iter().map(|node| count(last, node).saturating_sub(count(first, node))).sum()
-    };
-    let before = discarded(&measured.long_before, &measured.before);
-    let during = discarded(&measured.early, &measured.late);
+    let mut before = 0;
+    let mut during = 0;
+    for node in receivers {
+        let discarded = |first: &BTreeMap<NodeId, Reading>, last: &BTreeMap<NodeId, Reading>| {
+            Some(last.get(node)?.malformed?.saturating_sub(first.get(node)?.malformed?))
+        };
+        let (Some(earlier), Some(later)) =
+            (discarded(&measured.long_before, &measured.before), discarded(&measured.early, &measured.late))
+        else {
+            return FaultProof::missing(format!("{node} did not report how many messages it discarded"));
+        };
+        before += earlier;
+        during += later;
+    }
+
     let messages = counted(during as usize, "message", "messages");
     if before > 0 {
         return FaultProof::missing(format!(
