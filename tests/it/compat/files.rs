@@ -113,6 +113,17 @@ fn recorder_directory_from_old_releases_replays_with_same_events_and_status() {
 }
 
 #[test]
+fn recording_of_etcd_from_an_old_release_replays_with_same_events_and_status() {
+    let directory = tempfile::tempdir().expect("the temp dir should be created");
+    let recording = path("54f00ac6/etcd.rtd");
+    for (file, flags) in [("etcd-events.jsonl", "--output=jsonl"), ("etcd-at-14s.json", "--output=json --at=14s")] {
+        let arguments: Vec<_> = ["replay", &recording].into_iter().chain(flags.split(' ')).collect();
+        let expected = fs::read_to_string(fixture("54f00ac6").join(file)).expect("the fixture should exist");
+        assert_contains(file, &documents(&expected), &documents(&run_ok(directory.path(), &arguments)));
+    }
+}
+
+#[test]
 fn routes_in_contexts_from_old_releases_are_kept() {
     for release in SINCE_0_3 {
         println!("release {release}");
