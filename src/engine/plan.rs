@@ -48,9 +48,7 @@ pub type PlanResult = Result<(Plan, Box<dyn StepRunner>), PlanError>;
 
 pub trait PlannedOperation {
     /// Whether the plan is safe only with the findings that take time to show, such as a slow disk.
-    fn needs_watching(&self) -> bool {
-        true
-    }
+    fn needs_watching(&self) -> bool;
 
     /// Inspects the cluster, and returns a plan and the runner for its steps.
     fn plan(&self, options: EngineOptions, concerns: Concerns) -> BoxFuture<'_, PlanResult>;
