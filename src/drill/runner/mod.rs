@@ -37,11 +37,12 @@ use tokio::time::{Instant, timeout};
 
 use super::hooks::Hooks;
 use super::report::advice::{advise, without_earlier_losses};
-use super::report::measured::{BlindSpot, Measured, per_second};
+use super::report::measured::{BlindSpot, per_second};
 use super::report::verdict::{DrillVerdict, Finding};
 use super::report::{Baseline, DrillReport, ForecastScore, MemberInfo};
 use super::spec::Drill;
 use super::spec::probe::ApplicationProbe;
+use super::verify::client_verdict::judge_clients;
 use super::verify::evaluate::StepContext;
 use super::verify::ledger::{Ledger, PREFIX, run_prefix};
 use super::verify::watch::{ConditionResult, ConditionStatus, ConditionWatch};
@@ -50,7 +51,7 @@ use crate::recording::SessionRecorder;
 use crate::session::{NoReply, Reply, Session};
 use crate::util::text::sanitize_str;
 use crate::util::time::{UnixTime, whole_micros};
-use crate::util::units::{counted, grouped};
+use crate::util::units::counted;
 use crate::{diagnosis, machine};
 use abort::AbortMonitor;
 use admission::refused;
@@ -75,9 +76,6 @@ const STEADY_STATE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum number of attempts to measure a steady baseline.
 const MAX_BASELINE_ATTEMPTS: usize = 3;
-
-/// A drill with fewer successful operations than this is inconclusive.
-const MIN_OPERATIONS: u64 = 10;
 
 /// The options for one run of a drill.
 #[derive(Clone, Debug, Default)]
@@ -497,43 +495,7 @@ impl<'a> Runner<'a> {
         }
         let history = self.clients.check_history().await;
         self.report.clients = self.clients.ledger().totals();
-        let totals = &mut self.report.clients;
-        let violation = if let Some(first) = totals.lost_keys.first() {
-            Some(format!(
-                "acknowledged writes are missing: {}, such as `{first}`",
-                totals.lost_writes.describe(grouped)
-            ))
-        } else if let Err(violation) = &history {
-            totals.lost_writes = Measured::Unknown;
-            Some(violation.to_string())
-        } else if let Some(count @ 1..) = totals.stale_reads.lower_bound() {
-            Some(format!("{} missed a previously acknowledged write", counted(count as usize, "read", "reads")))
-        } else {
-            None
-        };
-        if let Some(reason) = violation {
-            self.report.linearizable = Some(false);
-            return Finding::new(DrillVerdict::Violated, reason);
-        }
-        if totals.unread_keys > 0 {
-            let keys = counted(totals.unread_keys as usize, "key", "keys");
-            let reason = format!("{keys} could not be read back, so it is unknown whether writes were lost");
-            self.report.notes.push(reason.clone());
-            return Finding::new(DrillVerdict::Inconclusive, reason);
-        }
-        if let Ok(keys @ 1..) = history {
-            let keys = counted(keys, "key", "keys");
-            let reason = format!("the linearizability check gave up on {keys}: lower `clients` or `rate` under [load]");
-            self.report.notes.push(reason.clone());
-            return Finding::new(DrillVerdict::Inconclusive, reason);
-        }
-        if totals.ok > 0 {
-            self.report.linearizable = Some(true);
-        }
-        if totals.ok < MIN_OPERATIONS {
-            return Finding::new(DrillVerdict::Inconclusive, format!("only {} operations succeeded", totals.ok));
-        }
-        Finding::new(DrillVerdict::Held, "")
+        judge_clients(&mut self.report, history)
     }
 
     /// Checks that all nodes reach the same state. Attached clusters are skipped, because other

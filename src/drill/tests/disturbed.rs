@@ -1,5 +1,6 @@
 //! Disturbs drills in virtual time. `tests/drills.sh` does so on real servers.
 
+use std::cell::Cell;
 use std::future::pending;
 use std::time::Duration;
 
@@ -12,8 +13,9 @@ use crate::drill::report::{html, markdown, text};
 use crate::drill::watch::ConditionStatus;
 use crate::drill::{DrillReport, DrillVerdict, SuiteReport, run};
 use crate::engine::native::{self, Spec};
-use crate::model::grammar;
+use crate::model::{Operation, grammar};
 use crate::session::Session;
+use crate::support::session::skipping;
 
 /// Runs a drill of one fault, and starts `disturbance` one second into that fault.
 fn disturbed(fault: &str, expect: &str, disturbance: impl AsyncFnOnce(Session)) -> DrillReport {
@@ -137,4 +139,26 @@ fn slow_network_builds_no_backlog() {
     let report = disturbed("delay all 60ms", "p99 < 500ms always", async |_| {});
     assert_eq!(report.verdict, DrillVerdict::Held, "{report:#?}");
     assert!(text::drill(&report).contains("of the requested 100 requests"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn step_breaks_if_writes_do_not_resume_although_its_conditions_hold() {
+    thread_local!(static IS_HEALED: Cell<bool> = const { Cell::new(false) });
+    let is_lost = |operation: &Operation| {
+        if matches!(operation, Operation::Heal | Operation::HealLinks(_)) {
+            IS_HEALED.set(true);
+        }
+        IS_HEALED.get() && matches!(operation, Operation::Submit { .. })
+    };
+    let report = in_virtual_time(async {
+        let (session, _guard) = native::start_simulated(&Spec { nodes: 3, ..spec(1) }).unwrap();
+        let session = skipping(session, is_lost, Some("this is no result"));
+        run(session, &one_step("", "isolate follower"), &settings(1), &mut |_| (), Box::pin(pending())).await
+    });
+
+    let step = &report.steps[0];
+    assert_eq!(step.expect[0].status, ConditionStatus::Held, "{report:#?}");
+    assert_eq!((step.verdict, step.writes_resumed), (DrillVerdict::Broke, Some(false)), "{report:#?}");
+    assert_ne!(report.verdict, DrillVerdict::Held);
 }

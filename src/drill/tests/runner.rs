@@ -11,6 +11,7 @@ use crate::drill::report::{DrillReport, ForecastResult};
 use crate::drill::run;
 use crate::drill::runner::DrillSettings;
 use crate::drill::spec::Drill;
+use crate::drill::verify::client_verdict::judge_clients;
 use crate::drill::verify::evaluate::Value;
 use crate::engine::native::{self, Spec};
 use crate::model::Operation;
@@ -144,4 +145,21 @@ async fn guard_or_interrupt_aborts_drill_and_heals_faults() {
     observed.wait_for(|view| view.faults.is_empty()).await.expect("the cluster is still there");
     drop(keep_open);
     guard.join().await;
+}
+
+#[test]
+fn clients_vouch_for_a_drill_only_if_every_key_was_checked_and_enough_succeeded() {
+    for (undecided_keys, ok, verdict, linearizable) in [
+        (0, 500, DrillVerdict::Held, Some(true)),
+        (1, 500, DrillVerdict::Inconclusive, None),
+        (2, 500, DrillVerdict::Inconclusive, None),
+        (0, 9, DrillVerdict::Inconclusive, Some(true)),
+        (0, 0, DrillVerdict::Inconclusive, None),
+    ] {
+        let mut report = DrillReport { linearizable: None, ..super::fixtures::report(DrillVerdict::Held) };
+        report.clients.ok = ok;
+        let finding = judge_clients(&mut report, Ok(undecided_keys));
+        assert_eq!((finding.verdict, report.linearizable), (verdict, linearizable), "{finding:?}");
+        assert_eq!(finding.reason.contains("gave up"), undecided_keys > 0, "{finding:?}");
+    }
 }

@@ -1,5 +1,6 @@
 //! Checks the conditions, the faults and the client history of a drill. This module does no I/O.
 
+pub(crate) mod client_verdict;
 pub mod evaluate;
 pub mod key_history;
 pub mod ledger;

@@ -1,6 +1,7 @@
 //! Tests of the `server` module.
 
 mod backup;
+mod certificates;
 mod control_client;
 mod control_port;
 mod journal;

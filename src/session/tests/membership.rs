@@ -1,5 +1,7 @@
 //! Tests membership changes on a running cluster.
 
+use std::assert_matches;
+
 use crate::engine::native::{Disks, Spec};
 use crate::model::{Answer, RefusalCode};
 use crate::raft::NodeId;
@@ -91,4 +93,25 @@ async fn membership_changes_survive_cluster_restart() {
     assert_eq!(voters(&cluster), [2, 3, 4]);
     assert_eq!(cluster.value("read via n4 a").await, "2");
     cluster.finish().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_change_is_unknown_only_if_a_leader_may_have_stored_it() {
+    let mut cluster = TestSession::new(started(3, &[]).await);
+    cluster.request_all_ok(&["wait leader", "wait converged"]).await;
+    let leader = cluster.view().leader().expect("there should be a leader").id;
+    let change = format!("member force demote n{}", leader.0 % 3 + 1);
+
+    // The leader stores the change before it notices that it is alone.
+    cluster.request_ok("isolate all").await;
+    let answer = cluster.request(&change).await;
+    let Answer::TimedOut { message } = answer else { panic!("the outcome should be unknown: {answer:?}") };
+    assert!(message.to_string().contains("may still take effect"), "{message}");
+
+    // The old leader's log shows the change, but that does not make it done.
+    assert_matches!(cluster.request(&change).await, Answer::TimedOut { .. });
+
+    // Now nobody leads, so nobody can store another change.
+    let (code, reason) = refusal(&mut cluster, &format!("member force demote {leader}")).await;
+    assert!(code == RefusalCode::NotReady && !reason.contains("may still"), "{code:?}: {reason}");
 }

@@ -125,6 +125,41 @@ fn real_failure_aborts_drill_and_is_reported() {
 }
 
 #[test]
+#[ignore = "real time"]
+fn drill_that_cannot_restore_the_members_prints_the_command_that_does() {
+    let mut staging = Staging::start();
+    let step = STEP.replace("isolate follower", "delay n1>n2 10ms").replace("1s", "4m");
+    let drill = staging.drill(&format!("{step}prepare = 'member demote n3'"));
+    let mut drill = ChildGuard(
+        staging.command(&format!("{drill} --yes")).stdout(Stdio::piped()).spawn().expect("the process should start"),
+    );
+    until("the fault", || finish(&mut staging.command("status --context staging")).contains_all(&["delay n1"]));
+
+    // A learner that is down cannot be promoted.
+    staging.0.kill(3);
+    let report = std::io::read_to_string(drill.0.stdout.take().expect("the stream should be piped"))
+        .expect("the output should be readable");
+    assert!(!report.starts_with("HELD"), "{report}");
+    let (_, advice) = report.split_once("the membership was not restored: run `raft-tui ").expect(&report);
+    let (command, _) = advice.split_once('`').expect(&report);
+
+    staging.0.start_node(3);
+    staging.0.wait_ready(3);
+    staging.expect("ctl wait converged --timeout 1m --context staging", 0, &[]);
+    staging.expect(command, 0, &["n3 is a voter"]);
+}
+
+#[test]
+#[ignore = "real time"]
+fn node_that_wants_faults_cannot_join_a_cluster_that_forbids_them() {
+    let nodes = Nodes::start(1, false);
+    let join = format!("node --id 2 --listen 127.0.0.1:0 --control 127.0.0.1:0 --join {}", nodes.peer_address(1));
+    let mut command = clean_command(PROGRAM);
+    let output = finish(command.args(join.split(' ')).arg("--chaos").arg("--data-dir").arg(nodes.path("n2")));
+    assert!(output.code != 0 && output.contains_all(&["without --chaos"]), "{output:?}");
+}
+
+#[test]
 #[ignore = "needs curl"]
 fn failing_probe_aborts_drill_and_probe_processes_exit() {
     if !require(&[Need::Program("curl")]) {

@@ -325,3 +325,26 @@ async fn writes_are_stalled_while_the_leader_cannot_apply_them() -> TestResult {
     held.await??;
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "real time"]
+async fn founder_serves_no_local_read_until_it_has_met_the_other() -> TestResult {
+    let shell = Shell::new();
+    let peers: [_; 2] = addresses();
+    let member = |id| {
+        let directory = shell.path(&format!("n{id}"));
+        builder(id, &directory).peers((1..).zip(&peers)).bootstrap(true).machine(Counter::default)
+    };
+
+    // Its empty state could be that of a member that has lost its data.
+    let (first, first_running) = start(member(1)).await?;
+    assert_kind(first.read_local("count").await, ErrorKind::NotReady);
+
+    let (second, second_running) = start(member(2)).await?;
+    assert_eq!(retry_async(async || first.read_local("count").await).await, "0");
+
+    first.stop();
+    second.stop();
+    first_running.await??;
+    Ok(second_running.await??)
+}
