@@ -55,6 +55,7 @@ impl HasFacts for NodeView {
             carrier.field(8, &mut polling.is_about_setting);
             carrier.field(9, &mut polling.has_had_slow_syncs);
             carrier.field(13, &mut polling.peers_heard);
+            carrier.field(14, &mut polling.since_stall);
         }
         if let Some(connection) = &mut self.connection {
             carrier.field(10, &mut connection.indirect);

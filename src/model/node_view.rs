@@ -148,6 +148,9 @@ pub struct Polling {
     /// `None` if the engine counts no keepalives.
     #[serde(skip)]
     pub peers_heard: Option<PeersHeard>,
+    /// How long ago the member was last so slow to answer that it may have been frozen.
+    #[serde(skip)]
+    pub since_stall: Option<ClusterDuration>,
 }
 
 /// From how many peers a member has had keepalives lately. The bounds meet once it was watched for long enough.

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use crate::diagnosis::Kind;
 use crate::diagnosis::{HistoryTracker, count_up, diagnose};
+use crate::model::topology::Topology;
 use crate::model::{Backlog, ClusterView, ConnectFailure, Polling, RunState, Topic};
-use crate::model::{ClusterHistory, FaultKind, Incident, Interruption, PastLeader};
+use crate::model::{ClusterHistory, FaultKind, Incident, Interruption, PastLeader, PeersHeard};
 use crate::raft::{NodeId, Role, Term};
 use crate::support::views::attached;
 use crate::util::time::{ClusterDuration, ClusterTime, RealTime};
@@ -32,6 +33,7 @@ pub(super) fn polled(now: ClusterTime, leader: u64, term: u64) -> ClusterView {
             is_about_setting: false,
             has_had_slow_syncs: false,
             peers_heard: None,
+            since_stall: None,
         });
     }
     view
@@ -239,4 +241,28 @@ fn handover_is_called_one_even_if_the_old_leader_then_stops() {
     let stop = (3, Kind::Unreachable, 12, Some(20));
     assert_eq!(cause_among(&[stop], true), "n3 handed its leadership over to n1");
     assert_eq!(cause_among(&[], false), "n3 lost its leadership");
+}
+
+#[test]
+fn missing_keepalives_are_no_dead_link_if_any_member_stalled_while_they_were_counted() {
+    let second = ClusterDuration::from_secs(1);
+    let mut view = polled(ClusterTime::from_micros(60_000_000), 1, 2);
+    for node in &mut view.nodes {
+        // Only n2 and n3 miss one peer each.
+        let peers = if [2, 3].contains(&node.id.0) { 3 } else { 4 };
+        let polling = node.vitals.polling.as_mut().unwrap();
+        polling.peers_heard = Some(PeersHeard { at_least: peers, at_most: peers, within: second * 4 });
+        polling.counters_age = Some(second);
+    }
+    assert!(Topology::of(&view).is_broken(NodeId(2), NodeId(3)));
+
+    for stalled in 0..view.nodes.len() {
+        for (seconds_ago, is_broken) in [(0, false), (5, false), (6, true)] {
+            let mut view = view.clone();
+            view.nodes[stalled].vitals.polling.as_mut().unwrap().since_stall = Some(second * seconds_ago);
+            let topology = Topology::of(&view);
+            assert_eq!(topology.is_broken(NodeId(2), NodeId(3)), is_broken, "member {stalled}, {seconds_ago} s ago");
+            assert_eq!(topology.is_counting_keepalives(), !is_broken, "the console should count again");
+        }
+    }
 }

@@ -61,14 +61,12 @@ impl Counters {
         let link = |(received, sent): (u64, u64)| Link { received, sent, ..Self::unused_link(at_us) };
         let links = sample.traffic.iter().flatten().map(|(peer, bytes)| (peer.clone(), link(*bytes))).collect();
         let syncs = sample.syncs.iter().map(|syncs| (at_us, syncs.clone())).collect();
-        let mut keepalives = Keepalives::default();
-        keepalives.add(at_us, sample.keepalives);
         Self {
             first_us: at_us,
             last_us: at_us,
             last: sample,
             links,
-            keepalives,
+            keepalives: Keepalives::default(),
             syncs,
             syncs_unchanged_since_us: at_us,
         }
@@ -114,7 +112,6 @@ impl Counters {
         while self.syncs.len() > 2 && self.syncs[0].0 + SYNC_WINDOW_US < at_us {
             self.syncs.pop_front();
         }
-        self.keepalives.add(at_us, sample.keepalives);
         self.last_us = at_us;
         self.last = sample;
     }

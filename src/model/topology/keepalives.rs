@@ -33,6 +33,16 @@ impl Topology<'_> {
         self.peers_heard(node).map_or(0, |heard| self.peers_due(node).saturating_sub(heard.at_most))
     }
 
+    /// Whether a member may have been frozen while the receiver counted, and so have sent too few keepalives.
+    fn was_count_disturbed(&self, receiver: &NodeView) -> bool {
+        let counters_age = receiver.vitals.polling.as_ref().and_then(|polling| polling.counters_age);
+        let (Some(heard), Some(age)) = (self.peers_heard(receiver), counters_age) else { return false };
+
+        let members = self.view.nodes.iter().filter(|node| !self.is_absent(node));
+        let mut stalls = members.filter_map(|node| node.vitals.polling.as_ref()?.since_stall);
+        stalls.any(|since| since <= heard.within + age)
+    }
+
     pub(super) fn gets_keepalives(&self, sender: &NodeView, receiver: &NodeView) -> bool {
         self.hears_all(receiver) && !self.is_absent(sender)
     }
@@ -67,7 +77,7 @@ impl Topology<'_> {
             let uptime = node.vitals.polling.as_ref().and_then(|polling| polling.uptime);
             self.presence(node) == Presence::Up && uptime.is_none_or(|uptime| uptime > heard.within + CONNECTING_TIME)
         };
-        if self.is_absent(sender) || !others.iter().all(has_run_throughout) {
+        if self.is_absent(sender) || !others.iter().all(has_run_throughout) || self.was_count_disturbed(receiver) {
             return None;
         }
 
@@ -85,8 +95,10 @@ impl Topology<'_> {
 
     /// Whether more readings would show if followers hear each other.
     pub(crate) fn is_counting_keepalives(&self) -> bool {
-        let is_undecided =
-            |node: &NodeView| self.peers_heard(node).is_some() && !self.hears_all(node) && self.peers_missed(node) == 0;
+        let is_undecided = |node: &NodeView| {
+            let misses_one = self.peers_missed(node) > 0 && !self.was_count_disturbed(node);
+            self.peers_heard(node).is_some() && !self.hears_all(node) && !misses_one
+        };
 
         // A member that is not up is a finding already, and keeps the count from telling anything else.
         let mut members = self.view.nodes.iter().filter(|node| !self.is_absent(node));

@@ -36,6 +36,9 @@ const OUTDATED_US: u64 = 1_200_000;
 /// A member whose position is overdue by this much has been out of reach.
 const GAP_US: u64 = 1_500_000;
 
+/// A member that takes longer than this to report its position may have been frozen meanwhile.
+const STALL_US: u64 = 1_000_000;
+
 /// The number of revision samples to keep per member. Many are needed, because under write load few
 /// of them can be compared with another member's samples.
 const REVISIONS_MAX: usize = 64;
@@ -244,6 +247,8 @@ pub(crate) struct MemberTracker {
     epoch: Epoch,
     /// When the source of the Raft state last reconnected, possibly to a restarted process.
     connected_us: u64,
+    /// When the last call for the position ended that took longer than `STALL_US`.
+    stalled_us: Option<u64>,
     changes: Vec<(u64, PolledChange)>,
     signals: signals::Pending,
 }
@@ -268,6 +273,7 @@ impl MemberTracker {
             history: History::default(),
             epoch: Epoch(1),
             connected_us: 0,
+            stalled_us: None,
             changes: Vec::new(),
             signals: signals::Pending::default(),
         }
@@ -306,6 +312,15 @@ impl MemberTracker {
         self.slots[source].last.is_none()
     }
 
+    /// Returns how long ago the member may last have been frozen, or `None` if it has always answered promptly.
+    fn since_stall_us(&self, now_us: u64) -> Option<u64> {
+        let mut pending = self.with_role(SourceRole::Position).filter_map(|slot| slot.pending_us);
+        if pending.any(|began_us| now_us > began_us + STALL_US) {
+            return Some(0);
+        }
+        self.stalled_us.map(|stalled_us| now_us.saturating_sub(stalled_us))
+    }
+
     /// Records the start of a call.
     pub(crate) fn begin(&mut self, source: usize, now_us: u64) {
         self.slots[source].pending_us = Some(now_us);
@@ -331,6 +346,9 @@ impl MemberTracker {
         let slot = &mut self.slots[source];
         slot.began_us = slot.pending_us.take().unwrap_or(now_us);
         slot.ended_us = now_us;
+        if slot.spec.role == SourceRole::Position && now_us > slot.began_us + STALL_US {
+            self.stalled_us = Some(now_us);
+        }
         slot.confirmation.look(ClusterTime::from_micros(now_us));
         if let Ok(reading) = &mut result {
             reading
@@ -402,6 +420,9 @@ impl MemberTracker {
             match &mut history.counters {
                 Some(counters) if !counters.is_restart(&sample) => counters.add(now_us, sample),
                 Some(_) | None => history.counters = Some(Counters::new(now_us, sample)),
+            }
+            if let Some(counters) = &mut history.counters {
+                counters.keepalives.add(self.slots[source].began_us, now_us, counters.last.keepalives);
             }
         }
         if let Some((bytes, _)) = reading.database {
@@ -692,6 +713,23 @@ mod tests {
         }
         track.end(0, 5, Ok(reconnected("one")), directory);
         assert_eq!(track.outage(5), None);
+    }
+
+    #[test]
+    fn only_a_slow_call_for_the_position_is_a_stall() {
+        let directory = &mut Directory::default();
+        let mut track = leader("one", directory);
+        track.begin(1, 10);
+        track.end(1, 2_000_000, Ok(SourceReading::default()), directory);
+        track.begin(0, 2_000_000);
+        assert_eq!(track.since_stall_us(2_900_000), None);
+        assert_eq!(track.since_stall_us(3_100_000), Some(0));
+
+        // The stall is remembered even if the contact was lost.
+        track.end(0, 4_000_000, Err(SourceError::new(ConnectFailure::NoAnswer, "silent").unreachable()), directory);
+        track.begin(0, 4_500_000);
+        track.end(0, 4_600_000, Ok(reconnected("one")), directory);
+        assert_eq!(track.since_stall_us(7_000_000), Some(3_000_000));
     }
 
     #[test]

@@ -385,6 +385,7 @@ impl MemberTracker {
             started_unix_ms: counters.and_then(|counters| counters.last.started_unix_ms),
             has_had_slow_syncs: counters.is_some_and(Counters::has_had_slow_syncs),
             peers_heard: self.peers_heard(),
+            since_stall: self.since_stall_us(now_us).map(ClusterDuration::from_micros),
             is_about_setting: warning.is_none() && advice.is_some(),
             warning: warning.or(advice).map(text),
         }
