@@ -167,6 +167,12 @@ start_console() {
   wait_for grep -q '^=' console.log
 }
 
+# accept_new_data: waits for the warning that `check` gives for five minutes after a restore, and then skips that time.
+accept_new_data() {
+  wait_for prints 'the data was replaced' console check
+  remember RAFT_TUI_NO_PAST 1
+}
+
 # quoted TEXT: prints the command with this text from the last answer of `why`.
 # shellcheck disable=SC2016  # The backticks are those of the answer.
 quoted() { grep -o '`[^`]*`' answer | tr -d '`' | grep -F -e "$1" | sed -n 1p; }

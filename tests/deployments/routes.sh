@@ -117,8 +117,11 @@ faults() {
   agree "lost majority" 2 "m$F" "m$G"
 }
 
-# status_is LOG PATTERN: checks the last status line of `watch`.
-status_is() { grep '^=' "$1" | tail -n 1 | tee /dev/stderr | grep -E "$2"; }
+# status_is LOG PATTERN: checks the last status line of `watch -o jsonl`, as in "3 of 3 up, writes idle: FINDINGS".
+status_is() {
+  local summary='"\(.cluster.up) of \(.cluster.members) up, writes \(.cluster.verdict): \(.findings)"'
+  grep '"e":"status"' "$1" | tail -n 1 | jq -r "$summary" | tee /dev/stderr | grep -E "$2"
+}
 
 # is_unknown ROUTE PATTERN
 is_unknown() {
@@ -131,8 +134,8 @@ breaks() {
   deploy_etcd; start_sshd 9; start_tunnel; start_kubernetes
   laptop raft-tui context set lab "${tls[@]}" --endpoints "etcd+tls://m1.$domain" "${socks[@]}"
   laptop raft-tui context set pods "${tls[@]}" --endpoints etcd+tls:// "${kube[@]}"
-  spawn socks 5 raft-tui watch --context lab
-  spawn pods 5 raft-tui watch --context pods
+  spawn socks 5 raft-tui watch -o jsonl --context lab
+  spawn pods 5 raft-tui watch -o jsonl --context pods
   wait_for status_is socks.log '3 of 3'; wait_for status_is pods.log '3 of 3'
 
   crash tunnel kubelet
@@ -141,7 +144,7 @@ breaks() {
   start_tunnel
   spawn kubelet 9 python3 "$TABLES/kubelet.py" kube.crt kube.key "$(command -v kubectl)"
   wait_for status_is socks.log '3 of 3.*writes (idle|ok)'; wait_for status_is pods.log '3 of 3.*writes (idle|ok)'
-  not grep -E 'no leader|stalled|[012] of 3|not respond' socks.log pods.log || fail "a broken route was blamed on the cluster"
+  not grep -E 'no leader|stalled|"up":[012]|not respond' socks.log pods.log || fail "a broken route was blamed on the cluster"
 
   pgrep -x kubectl >/dev/null || fail "no kubectl is running"
   crash pods
@@ -156,7 +159,7 @@ restarts() {
   local began
   deploy >/dev/null; isolate_laptop; start_kubernetes; assign_roles
   laptop raft-tui check --expect 3 --endpoints "$ENGINE://" "${kube[@]}"
-  spawn pods 5 raft-tui watch --endpoints "$ENGINE://" "${kube[@]}"
+  spawn pods 5 raft-tui watch -o jsonl --endpoints "$ENGINE://" "${kube[@]}"
   wait_for status_is pods.log '3 of 3'
   crash "$F"
   wait_for status_is pods.log '2 of 3'; wait_for grep "m$F is unreachable.*refused" pods.log

@@ -179,12 +179,13 @@ impl Row {
         Ok(())
     }
 
-    /// Fails unless the latest status line of `watch` has the expected text.
+    /// Fails unless the latest line of `watch` about writes has the expected text.
     pub fn check_status(&self, log: &str, roles: &[String]) -> Result<(), String> {
         let expected = fill(&self.situation.status, roles);
-        match log.lines().rfind(|line| line.starts_with('=')) {
+        let is_about_writes = |line: &&str| line.starts_with('=') || line.contains("Z writes ");
+        match log.lines().rfind(is_about_writes) {
             Some(line) if line.contains(&expected) => Ok(()),
-            _ => Err(format!("expected `{expected}` in the last status of\n{log}")),
+            _ => Err(format!("expected `{expected}` in the last line about writes of\n{log}")),
         }
     }
 
