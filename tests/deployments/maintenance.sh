@@ -126,17 +126,24 @@ loop_that_sleeps() {
 }
 
 upgrade() {
-  local earlier=$TABLES/../../target/servers/etcd-3.4 now
+  local earlier=$TABLES/../../target/servers/etcd-3.4 before now
   [ "$ENGINE" = etcd ] || earlier=$TABLES/../../target/releases/54f00ac6
   test -d "$earlier"
   PATH=$earlier:$PATH deploy
   prepare_loop
   versions() { console status -o json | jq -ec '[.nodes[].program] | unique | select(length == 1)'; }
-  earlier=$(versions)
+  before=$(versions)
   restart_all
   now=$(versions)
-  echo "from $earlier to $now"
-  [ "$earlier" != "$now" ]
+  echo "from $before to $now"
+  [ "$before" != "$now" ]
+  [ "$ENGINE" = native ] || return 0
+
+  # The same loop goes back. The console stays new, because it has the loop's commands.
+  prepare_loop "PATH=$earlier:\$PATH"
+  ./restart-cluster "$MEMBERS" ./restart-member
+  [ "$(versions)" = "$before" ]
+  echo "and back; the longest pause of both ways: $(print_pause | cut -d' ' -f2) s"
 }
 
 # The loop takes a member that is down first, and repairs the cluster with it.

@@ -39,6 +39,10 @@ fn run(shell: &Shell, script: &str) {
         let _ = writeln!(setup, "export RAFT_TUI_TOKEN_FILE='{}' RAFT_TUI_TIMEOUT=30s", nodes.path("tokens").display());
         let _ = writeln!(setup, "raft-tui ctl wait converged --endpoints {}", nodes.endpoints());
     }
+    let other_nodes = script.contains("10.0.1.1:7101").then(|| Nodes::start(1, &[]));
+    if let Some(nodes) = &other_nodes {
+        script = script.replace("10.0.1.1:7101", &nodes.control(1));
+    }
     if script.contains("etcd") {
         let Some(program) = etcd::program() else { return };
         let _ = writeln!(setup, "PATH=$(dirname '{}'):$PATH", program.display());
