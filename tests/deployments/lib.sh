@@ -169,7 +169,7 @@ start_console() {
 
 # accept_new_data: waits for the warning that `check` gives for five minutes after a restore, and then skips that time.
 accept_new_data() {
-  wait_for prints 'the data was replaced' console check
+  wait_for prints 'the data was replaced' console check --expect "$MEMBERS"
   remember RAFT_TUI_NO_PAST 1
 }
 
