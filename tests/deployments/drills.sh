@@ -157,7 +157,7 @@ dry_run() {
   sed -i 's/puase/pause/' contexts.toml
   on 5 env -u RAFT_TUI_CONFIG sh -c "$(grep -om 1 "RAFT_TUI_CONFIG=[^\`]*" output)"
 
-  expect 0 ': 2 held, score' run drill.toml drill.toml "${armed[@]}"
+  expect 0 ': 2 held, 0 broke, 0 not run' run drill.toml drill.toml "${armed[@]}"
   sha256sum report/{drill.*,junit.xml,row.rtd,row.2.rtd} >sums
   crash "$target"
   expect 77 "undo. on m$target was not tried" run kill-leader "${armed[@]}" --dry-run
@@ -178,7 +178,7 @@ dry_run() {
   [ "$ENGINE" != etcd ] || background log_terms
   for n in 1 2 3; do background log_filter $n; done
   case $fault in
-    suite) expect 0 ': 5 held, score' run hooks "${armed[@]}" ;;
+    suite) expect 0 ': 5 held, 0 broke, 0 not run' run hooks "${armed[@]}" ;;
     dry-run) dry_run ;;
     *) run_disturbed ;;
   esac
