@@ -495,7 +495,7 @@ impl<'a> Runner<'a> {
         }
         let history = self.clients.check_history().await;
         self.report.clients = self.clients.ledger().totals();
-        judge_clients(&mut self.report, history)
+        judge_clients(&mut self.report, history.as_ref().copied())
     }
 
     /// Checks that all nodes reach the same state. Attached clusters are skipped, because other

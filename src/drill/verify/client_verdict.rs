@@ -11,11 +11,11 @@ const MIN_OPERATIONS: u64 = 10;
 
 /// Judges the clients' totals in `report`, and notes there whether their history is linearizable.
 /// `history` is the result of that check: the number of keys on which it gave up, or a violation.
-pub(crate) fn judge_clients(report: &mut DrillReport, history: Result<usize, Violation>) -> Finding {
+pub(crate) fn judge_clients(report: &mut DrillReport, history: Result<usize, &Violation>) -> Finding {
     let totals = &mut report.clients;
     let violation = if let Some(first) = totals.lost_keys.first() {
         Some(format!("acknowledged writes are missing: {}, such as `{first}`", totals.lost_writes.describe(grouped)))
-    } else if let Err(violation) = &history {
+    } else if let Err(violation) = history {
         totals.lost_writes = Measured::Unknown;
         Some(violation.to_string())
     } else if let Some(count @ 1..) = totals.stale_reads.lower_bound() {
