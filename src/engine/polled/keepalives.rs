@@ -51,7 +51,7 @@ impl Keepalives {
 
             let at_most = if periods < PERIODS_MIN { peers } else { (received / (per_round * periods)) as usize };
             let at_least = (received.div_ceil(most_of_one) as usize).min(peers);
-            let within = ClusterDuration::from_micros(longest_us);
+            let within = ClusterDuration::from_micros(now.answered_us.saturating_sub(then.answered_us));
             heard = PeersHeard { at_least, at_most: at_most.clamp(at_least, peers), within };
             if heard.at_least == heard.at_most {
                 break;
