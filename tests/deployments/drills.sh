@@ -158,12 +158,19 @@ dry_run() {
   on 5 env -u RAFT_TUI_CONFIG sh -c "$(grep -om 1 "RAFT_TUI_CONFIG=[^\`]*" output)"
 
   expect 0 ': 2 held, 0 broke, 0 not run' run drill.toml drill.toml "${armed[@]}"
-  sha256sum report/{drill.*,junit.xml,row.rtd,row.2.rtd} >sums
+  sha256sum report/{drill.*,junit.xml,row.rtd,row.2.rtd} | cut -d' ' -f1 >sums
+  cp report/drill.json held.json
   crash "$target"
   expect 77 "undo. on m$target was not tried" run kill-leader "${armed[@]}" --dry-run
   not signal 0 "$target" || fail "a dry run started a stopped member"
   expect 77 "m$target .*fix that first" run drill.toml "${armed[@]}"
-  sha256sum --check sums
+
+  # The refused run has a report too. It moves the earlier files aside, and loses none.
+  sha256sum report/* | cut -d' ' -f1 >sums-now
+  not grep -vxFf sums-now sums || fail "an earlier report was lost"
+
+  # The independent client is compared with the drills that ran.
+  mv held.json report/drill.json
 }
 
 {
