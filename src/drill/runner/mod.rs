@@ -42,7 +42,7 @@ use super::report::verdict::{DrillVerdict, Finding};
 use super::report::{Baseline, DrillReport, ForecastScore, MemberInfo};
 use super::spec::Drill;
 use super::spec::probe::ApplicationProbe;
-use super::verify::client_verdict::judge_clients;
+use super::verify::client_verdict::client_finding;
 use super::verify::evaluate::StepContext;
 use super::verify::ledger::{Ledger, PREFIX, run_prefix};
 use super::verify::watch::{ConditionResult, ConditionStatus, ConditionWatch};
@@ -495,7 +495,7 @@ impl<'a> Runner<'a> {
         }
         let history = self.clients.check_history().await;
         self.report.clients = self.clients.ledger().totals();
-        judge_clients(&mut self.report, history.as_ref().copied())
+        client_finding(&mut self.report, history.as_ref().copied())
     }
 
     /// Checks that all nodes reach the same state. Attached clusters are skipped, because other

@@ -153,7 +153,7 @@ fn step_breaks_if_writes_do_not_resume_although_its_conditions_hold() {
     };
     let report = in_virtual_time(async {
         let (session, _guard) = native::start_simulated(&Spec { nodes: 3, ..spec(1) }).unwrap();
-        let session = skipping(session, is_lost, Some("this is no result"));
+        let session = skipping(session, is_lost, Some("done"));
         run(session, &one_step("", "isolate follower"), &settings(1), &mut |_| (), Box::pin(pending())).await
     });
 

@@ -11,7 +11,7 @@ use crate::drill::report::{DrillReport, ForecastResult};
 use crate::drill::run;
 use crate::drill::runner::DrillSettings;
 use crate::drill::spec::Drill;
-use crate::drill::verify::client_verdict::judge_clients;
+use crate::drill::verify::client_verdict::client_finding;
 use crate::drill::verify::evaluate::Value;
 use crate::engine::native::{self, Spec};
 use crate::model::Operation;
@@ -158,7 +158,7 @@ fn clients_vouch_for_a_drill_only_if_every_key_was_checked_and_enough_succeeded(
     ] {
         let mut report = DrillReport { linearizable: None, ..super::fixtures::report(DrillVerdict::Held) };
         report.clients.ok = ok;
-        let finding = judge_clients(&mut report, Ok(undecided_keys));
+        let finding = client_finding(&mut report, Ok(undecided_keys));
         assert_eq!((finding.verdict, report.linearizable), (verdict, linearizable), "{finding:?}");
         assert_eq!(finding.reason.contains("gave up"), undecided_keys > 0, "{finding:?}");
     }

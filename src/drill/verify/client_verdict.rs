@@ -9,9 +9,9 @@ use crate::util::units::{counted, grouped};
 /// A drill with fewer successful operations than this is inconclusive.
 const MIN_OPERATIONS: u64 = 10;
 
-/// Judges the clients' totals in `report`, and notes there whether their history is linearizable.
+/// Evaluates the clients' totals in `report`, and notes there whether their history is linearizable.
 /// `history` is the result of that check: the number of keys on which it gave up, or a violation.
-pub(crate) fn judge_clients(report: &mut DrillReport, history: Result<usize, &Violation>) -> Finding {
+pub(crate) fn client_finding(report: &mut DrillReport, history: Result<usize, &Violation>) -> Finding {
     let totals = &mut report.clients;
     let violation = if let Some(first) = totals.lost_keys.first() {
         Some(format!("acknowledged writes are missing: {}, such as `{first}`", totals.lost_writes.describe(grouped)))

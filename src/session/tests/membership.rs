@@ -111,7 +111,7 @@ async fn failed_change_is_unknown_only_if_a_leader_may_have_stored_it() {
     // The old leader's log shows the change, but that does not make it done.
     assert_matches!(cluster.request(&change).await, Answer::TimedOut { .. });
 
-    // Now nobody leads, so nobody can store another change.
+    // Now there is no leader that could store another change.
     let (code, reason) = refusal(&mut cluster, &format!("member force demote {leader}")).await;
     assert!(code == RefusalCode::NotReady && !reason.contains("may still"), "{code:?}: {reason}");
 }
