@@ -44,7 +44,7 @@ pub(crate) struct Ruling {
     pub assumes_links: bool,
     /// Whether the operation stops only what takes no part anyway.
     pub stops_absent_member: bool,
-    /// The other Raft groups in which the obstacles were found.
+    /// The other Raft groups in which the obstacles were found or, for a yes, which need an election.
     pub groups: Vec<String>,
 }
 
@@ -76,6 +76,11 @@ impl Ruling {
 
     pub(crate) fn refused(view: &ClusterView, operation: &Operation, refused: Refused) -> Self {
         Self::against(without_effect(&Evidence::of(view), operation.clone()), vec![Obstacle::Refused(refused)])
+    }
+
+    /// Whether writes wait for a new leader.
+    pub(crate) const fn needs_election(&self) -> bool {
+        matches!(self.forecast.writes, ExpectedWrites::Wait { .. })
     }
 
     /// Returns the member that the operation stops, if it stops just one.

@@ -63,7 +63,7 @@ try_stop() {
   signal KILL "$member" || true
   wait_for not signal 0 "$member"
   WAIT_SECONDS=45 wait_for write_anywhere 2>/dev/null || writes=no
-  echo "RESULT $gate $vendor $writes $(grep -c 'this assumes' answer)"
+  echo "RESULT $gate $vendor $writes $(grep -c 'this assumes' answer) $(grep -c 'after an election' answer)"
 }
 
 # block_of_guide TEXT: prints the code block that has this text.
@@ -201,10 +201,21 @@ playbook() {
 
 # A stream with one replica is named, and one with two stops the answer for both of its servers.
 streams_with_few_replicas() {
-  local n refused=0
+  local n leader refused=0
   deploy
   stream SINGLE low 1
   wait_for console ctl wait healthy 3
+
+  # Each server answers for the groups that it leads, whichever leads the meta group.
+  console groups >listed
+  for n in 1 2 3; do
+    console forecast crash "m$n" -o json >answer
+    diff <(awk -v leader="m$n" '$3 == leader { print $1 }' listed | LC_ALL=C sort) <(python3 -c 'import json
+for group in json.load(open("answer"))["groups"]: print(group)')
+  done
+  leader=$(awk '$1 == "ORDERS" { print $3 }' listed)
+  console forecast crash "$leader" | grep '^yes: writes continue after an election in .*(ORDERS[ )]'
+
   for n in 1 2 3; do console forecast crash "m$n"; done | tee answer
   [ "$(grep -c 'one replica.*SINGLE$' answer)" = 1 ]
   stream DOUBLE low 2

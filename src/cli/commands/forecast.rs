@@ -204,6 +204,7 @@ fn judge(session: &Session, view: &ClusterView, operation: &Operation) -> Ruling
 }
 
 /// Turns a yes into a no or an unknown if one of a member's other Raft groups cannot do without it.
+/// Otherwise adds the groups that will need a new leader.
 async fn watch_groups(session: &Session, source: &mut dyn SurveyGroups, member: &str, mut yes: Ruling) -> Ruling {
     let first = session.latest();
     let (began, before) = (Instant::now(), first.watched().since_start());
@@ -215,10 +216,16 @@ async fn watch_groups(session: &Session, source: &mut dyn SurveyGroups, member: 
             let Some(member) = group.member_named(member) else { return Vec::new() };
             let ruling = gate::judge_since(group, &Operation::Crash(Target::Node(member)), since);
             yes.assumes_links |= ruling.assumes_links;
+            if ruling.permission == Permission::Yes && ruling.needs_election() {
+                yes.groups.push(group.name.clone());
+            }
             ruling.obstacles
         };
         let open = checklist.look(test).await;
         if open.obstacles.is_empty() {
+            // A survey that failed halfway is repeated from its start.
+            yes.groups.sort();
+            yes.groups.dedup();
             return yes;
         }
 

@@ -3,8 +3,9 @@
 use super::ASSUMED_LINKS;
 use crate::diagnosis::finding::describe_groups;
 use crate::diagnosis::gate::{Permission, Ruling, judge};
+use crate::diagnosis::group_list::SurveyResult;
 use crate::diagnosis::obstacles::Obstacle;
-use crate::model::{ClusterView, ExpectedWrites, Operation, Target};
+use crate::model::{ClusterView, Operation, Target};
 use crate::raft::NodeId;
 use crate::util::text::safe;
 
@@ -34,14 +35,22 @@ pub(crate) fn describe_ruling(ruling: &Ruling) -> String {
     format!("{}: {reason}", ruling.permission.name())
 }
 
-/// Answers in one line whether a member may stop now.
-pub(crate) fn describe_stop(view: &ClusterView, member: NodeId) -> String {
-    describe_ruling(&judge(view, &Operation::Crash(Target::Node(member))))
+/// Answers in one line whether a member may stop now. `groups` are the other Raft groups, if the cluster has any.
+pub(crate) fn describe_stop(view: &ClusterView, groups: Option<&SurveyResult>, member: NodeId) -> String {
+    let ruling = judge(view, &Operation::Crash(Target::Node(member)));
+
+    // A list of groups does not show which of them can do without the member.
+    if ruling.permission == Permission::Yes && groups.is_some() {
+        return format!("unknown: this group can do without it; `raft-tui forecast crash {member}` asks all groups");
+    }
+    describe_ruling(&ruling)
 }
 
 fn describe_yes(ruling: &Ruling) -> String {
     let mut text = "writes continue".to_owned();
-    if matches!(ruling.forecast.writes, ExpectedWrites::Wait { .. }) {
+    if !ruling.groups.is_empty() {
+        text = format!("{text} after an election in {}", describe_groups(&ruling.groups));
+    } else if ruling.needs_election() {
         text.push_str(" after an election");
     }
     if ruling.stops_absent_member {

@@ -810,7 +810,7 @@ fn impact_lines(
 fn push_stop_answer(lines: &mut Vec<Vec<Span>>, state: &State, operation: &Operation, theme: &Theme, available: u16) {
     if let Operation::Crash(Target::Node(member)) | Operation::CrashFor { target: Target::Node(member), .. } = operation
     {
-        let answer = diagnosis::describe_stop(&state.view, *member);
+        let answer = diagnosis::describe_stop(&state.view, state.session.groups(), *member);
         push_labeled(lines, theme, available, "may stop", &answer, theme.style(Slot::Text));
     }
 }

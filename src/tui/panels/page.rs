@@ -144,7 +144,7 @@ fn contents(state: &State, of: Detail, theme: &Theme, columns: u16) -> (String, 
         Detail::Node => match state.selected_node() {
             Some(node) => {
                 let mut lines = inspector::run_state_lines(&context, node, text_width);
-                let answer = describe_stop(&state.view, node.id);
+                let answer = describe_stop(&state.view, state.session.groups(), node.id);
                 lines.extend(labeled("may stop", &answer, Slot::Text, theme, text_width));
                 lines.extend(inspector::fault_lines(&context, node, text_width));
                 lines.extend(journal::lines(state, theme, node, text_width));

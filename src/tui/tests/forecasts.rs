@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::diagnosis::group_list::GroupList;
 use crate::diagnosis::{evaluate_forecast, forecast};
 use crate::model::{ForecastLog, ForecastScore, ObservedOutcome, PastForecast, grammar};
 use crate::support::screen::Screen;
@@ -31,4 +32,14 @@ fn forecast_page_lists_results_and_enter_shows_details_of_wrong_one() {
     assert!(!screen.shows(&["isolate n4"]), "{}", screen.text());
     screen.keys("<enter>");
     assert!(screen.shows(&["2 right, 1 wrong"]), "{}", screen.text());
+}
+
+#[test]
+fn details_of_a_member_give_no_yes_for_groups_that_were_not_judged() {
+    let mut screen = Screen::new(120, 40, healthy(5));
+    assert!(screen.keys("1<enter>").shows(&["may stop", "yes: writes continue"]), "{}", screen.text());
+    for groups in [Ok(Arc::new(GroupList::of(Vec::new()))), Err("no answer".to_owned())] {
+        screen.state.session.set_groups(groups);
+        assert!(screen.shows(&["may stop", "unknown: this group can do without it"]), "{}", screen.text());
+    }
 }

@@ -49,17 +49,19 @@ mod nightly {
         vendor_allows: bool,
         writes_go_on: bool,
         names_assumption: bool,
+        names_election: bool,
     }
 
     impl Outcome {
         fn read(output: &str) -> Option<Self> {
             let words: Vec<_> = output.lines().find_map(|line| line.strip_prefix("RESULT "))?.split(' ').collect();
-            let [gate, vendor, writes, assumptions] = words[..] else { return None };
+            let [gate, vendor, writes, assumptions, elections] = words[..] else { return None };
             Some(Self {
                 gate_allows: gate == "0",
                 vendor_allows: vendor == "yes",
                 writes_go_on: writes == "yes",
                 names_assumption: assumptions != "0",
+                names_election: elections != "0",
             })
         }
     }
@@ -116,7 +118,10 @@ mod nightly {
 
             // Only etcd and our nodes show the link between two followers.
             let is_hidden = name.ends_with("followers-apart/L") && !["etcd", "native"].contains(&engine);
-            let is_wrong_yes = outcome.gate_allows && !outcome.writes_go_on && !(is_hidden && outcome.names_assumption);
+            // NATS acknowledges writes without a sync, so only an election finds out that a disk has stalled.
+            let is_unsynced = engine == "nats" && name.contains("/stalled-disk/");
+            let is_excused = (is_hidden && outcome.names_assumption) || (is_unsynced && outcome.names_election);
+            let is_wrong_yes = outcome.gate_allows && !outcome.writes_go_on && !is_excused;
             if is_wrong_yes || (name.contains("/none/") && !outcome.gate_allows) {
                 wrong.push(name.clone());
             }

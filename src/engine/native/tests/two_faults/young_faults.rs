@@ -90,7 +90,8 @@ async fn learner_is_no_voter_for_a_wait_or_a_stop() {
 
     let view = cluster.view();
     assert!(
-        crate::diagnosis::describe_stop(&view, NodeId(2)).starts_with("no: writes would stop, because n3 has no vote")
+        crate::diagnosis::describe_stop(&view, None, NodeId(2))
+            .starts_with("no: writes would stop, because n3 has no vote")
     );
-    assert_eq!(crate::diagnosis::describe_stop(&view, NodeId(3)), "yes: writes continue");
+    assert_eq!(crate::diagnosis::describe_stop(&view, None, NodeId(3)), "yes: writes continue");
 }
