@@ -128,13 +128,22 @@ fn run_healthy(case: &Case) -> Outcome {
     for _ in 0..HEALTHY_CHECKS {
         thread::sleep(HEALTHY_INTERVAL);
         let began = Instant::now();
-        alarms += usize::from(ask("console check --expect 3")["exit"] != 0);
+        alarms += usize::from(is_false_alarm(case, &ask("console check --expect 3")));
         seconds.push(began.elapsed().as_secs_f64());
     }
     if env::var_os("BLESS").is_some() {
         record(&case.name(), &roles).expect("the replies should be saved");
     }
     Outcome::Healthy { alarms, seconds }
+}
+
+/// Whether `check` objects to a healthy case. It rightly warns that a cluster which was founded again has other data.
+fn is_false_alarm(case: &Case, answer: &Value) -> bool {
+    let is_founded_again = case.disturbances.contains(&"found_again");
+    match answer["findings"].as_array().map(Vec::as_slice) {
+        Some([finding]) if is_founded_again && finding["kind"] == "replaced" => false,
+        _ => answer["exit"] != 0,
+    }
 }
 
 /// Parses a list of seeds such as `1-60,72`.
