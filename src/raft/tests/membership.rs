@@ -65,6 +65,20 @@ fn learner_receives_entries_but_does_not_count_toward_quorum() {
 }
 
 #[test]
+fn learner_reports_its_leader_only_while_it_hears_it() {
+    let mut cores = cluster_with_leader(1);
+    add_learner(&mut cores, 2);
+    for _ in 0..2 {
+        cores.run(100);
+        assert_eq!(cores.status(n(2)).leader, Some(n(1)));
+        cores.isolate(n(2));
+        cores.run(100);
+        assert_eq!(cores.status(n(2)).leader, None);
+        cores.heal();
+    }
+}
+
+#[test]
 fn voters_change_through_joint_configuration() {
     let mut cores = cluster_with_leader(3);
     add_learner(&mut cores, 4);
