@@ -200,7 +200,9 @@ impl Evidence<'_> {
             }
             // The usual advice would recover the cluster from a founder that has nothing.
             Reason::TooFewRunning { .. } if let Some(step) = self.meeting_step() => Some(step),
-            Reason::TooFewRunning { problems, .. } => Some(self.restore_majority(problems)),
+            Reason::TooFewRunning { problems, .. } => {
+                Some(self.stranger_step(problems).unwrap_or_else(|| self.restore_majority(problems)))
+            }
             _ if self.has_lost_majority(reason.problems()) => Some(self.refused_majority_step()),
             Reason::NoLeader { not_reporting } if self.is_overdue() && !not_reporting.is_empty() => {
                 Some(self.unseen_members_step(not_reporting))
@@ -311,6 +313,19 @@ impl Evidence<'_> {
         let step = NextStep::new(format!("start {node} on its own data directory"));
         // A replacement needs a leader.
         step.only_if("that is lost", self.commit_source().and_then(|_| self.procedure(Repair::Replace, node)))
+    }
+
+    /// Returns the advice if something answers at the peer address of a missing voter, and is refused.
+    /// That voter cannot simply be started, and a recovery might only add one more cluster.
+    fn stranger_step(&self, missing: &[(NodeId, NodeProblem)]) -> Option<NextStep> {
+        for (node, _) in missing {
+            if let Some(problem @ NodeProblem::Excluded { kind: AlarmKind::Identity, .. }) =
+                self.exclusion_problem(*node)
+            {
+                return self.step_for(*node, &problem);
+            }
+        }
+        None
     }
 
     fn restore_majority(&self, problems: &[(NodeId, NodeProblem)]) -> NextStep {

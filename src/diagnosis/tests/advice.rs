@@ -102,6 +102,22 @@ fn recovery_is_not_offered_while_a_majority_is_intact() {
 }
 
 #[test]
+fn recovery_is_not_offered_while_a_stranger_answers_for_a_missing_voter() {
+    for stranger in [NodeId(2), NodeId(3)] {
+        let mut view = cluster(None);
+        change(&mut view.nodes[0], |report| {
+            report.status.leader = None;
+            report.metrics.since_leader_us = 9_000_000;
+        });
+        disconnect(&mut view, 1, ConnectFailure::Refused);
+        disconnect(&mut view, 2, ConnectFailure::Refused);
+        view.alarms.push(Alarm { about: stranger, ..Alarm::of_kind(NodeId(1), AlarmKind::Identity, String::new()) });
+        let text = advice(&view);
+        assert!(text.contains(&format!("settings of {stranger}")) && !text.contains("recover"), "{text}");
+    }
+}
+
+#[test]
 fn defragmentation_is_offered_only_while_all_members_respond() {
     let mut view = cluster(Some(&etcd::ENGINE));
     view.nodes[1].vitals.database =
