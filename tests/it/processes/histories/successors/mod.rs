@@ -70,7 +70,7 @@ struct World {
     has_wrong_clocks: bool,
     /// The histories that had a leader when the cluster last settled.
     serving: BTreeSet<HistoryId>,
-    /// What decided the id of each restored cluster. Two with one id would be twins.
+    /// What decided the id of each restored or recovered cluster. Two with one id would be twins.
     restores: BTreeSet<String>,
     steps: Vec<String>,
     counts: Counts,

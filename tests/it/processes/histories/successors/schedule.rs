@@ -194,11 +194,17 @@ impl World {
 
     /// Makes the only member of a new cluster from a directory.
     async fn recover(&mut self, from: DirectoryId) -> Outcome {
-        self.count("recoveries");
         let survivor = &self.model.directories[from];
         let (old, parent, writes) = (survivor.settings.clone(), survivor.history, survivor.writes.clone());
         self.stop(old.host).await;
         let name = self.name_after(parent);
+
+        // With a user's store, as in virtual time, the survivor's log decides the new cluster's id.
+        if !self.restores.insert(format!("d{from} {name} {writes:?}")) {
+            return Ok(());
+        }
+
+        self.count("recoveries");
         let history = self.add_history(Some(parent), name, writes);
         self.model.histories[history].voters.insert(old.id);
         self.model.histories[history].may_have_led = true;
