@@ -295,6 +295,10 @@ impl Node {
         self.raft.status()
     }
 
+    pub(crate) fn heard_leader(&self) -> Option<NodeId> {
+        self.raft.heard_leader()
+    }
+
     /// Returns the reason that the node must stop, if its core has halted or it was removed from
     /// the cluster.
     pub(crate) fn halt_reason(&self) -> Option<(String, HaltReason)> {

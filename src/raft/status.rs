@@ -226,7 +226,7 @@ impl Raft {
             role,
             hard_state: self.hard_state,
             configuration: self.members.current().clone(),
-            leader: self.heard_leader(),
+            leader: self.leader,
             votes: voters_who_replied(true),
             refusals: voters_who_replied(false),
             first_index: self.log.first_index(),

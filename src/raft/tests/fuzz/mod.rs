@@ -155,9 +155,9 @@ impl Harness {
             // Two leaders in one term would halt the core and end the run early, so allow that only
             // occasionally.
             let honest = leads && !envelope.number.is_multiple_of(8);
-            let term_offset = if honest && self.raft.leader == Some(n(1)) { 1 } else { term_offset };
+            let term_offset = if honest && status.leader == Some(n(1)) { 1 } else { term_offset };
             envelope.term = Term(status.hard_state.current_term.0.saturating_add(term_offset));
-            if let (0, true, Some(leader)) = (term_offset, honest, self.raft.leader) {
+            if let (0, true, Some(leader)) = (term_offset, honest, status.leader) {
                 envelope.from = leader;
             }
         }
@@ -198,7 +198,7 @@ impl Harness {
     fn receive_snapshot(&mut self, meta: SnapshotMeta, term_offset: u64) {
         let status = self.raft.status();
         let term = Term(status.hard_state.current_term.0.saturating_add(term_offset));
-        let from = self.raft.leader.filter(|leader| term_offset == 0 && *leader != n(1)).unwrap_or(n(2));
+        let from = status.leader.filter(|leader| term_offset == 0 && *leader != n(1)).unwrap_or(n(2));
         let body = body_of(meta.last);
         let meta = SnapshotMeta { size_bytes: body.len() as u64, ..meta };
         for (offset, chunk) in [(0, body.slice(..4)), (4, body.slice(4..))] {
@@ -249,7 +249,7 @@ impl Harness {
             None => (index == self.base.position.index).then_some((self.base.position.term, self.base.chain)),
         };
         let term_at = |index: Index| local_entry(index).map(|(term, _)| term);
-        let two_leaders = same_term && self.raft.leader.is_some_and(|leader| leader != envelope.from);
+        let two_leaders = same_term && status.leader.is_some_and(|leader| leader != envelope.from);
         match &envelope.message {
             Message::AppendEntries(append) => {
                 let other_term =
