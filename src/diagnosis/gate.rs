@@ -78,7 +78,7 @@ impl Ruling {
         Self::against(without_effect(&Evidence::of(view), operation.clone()), vec![Obstacle::Refused(refused)])
     }
 
-    /// Whether writes wait for a new leader.
+    /// Whether a new leader must be elected before writes resume.
     pub(crate) const fn needs_election(&self) -> bool {
         matches!(self.forecast.writes, ExpectedWrites::Wait { .. })
     }

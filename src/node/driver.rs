@@ -690,7 +690,7 @@ impl<A: Responder> Driver<A> {
     fn publish_with(&mut self, halt: Option<(Message, HaltReason)>) {
         let now = self.clock.now();
         let mut status = self.node.status();
-        status.leader = self.node.heard_leader();
+        status.leader = self.node.recently_seen_leader();
         let violation = status.halted.clone();
         if let Some((message, HaltReason::Violation)) = &halt {
             status.halted.get_or_insert_with(|| message.to_string());

@@ -295,8 +295,8 @@ impl Node {
         self.raft.status()
     }
 
-    pub(crate) fn heard_leader(&self) -> Option<NodeId> {
-        self.raft.heard_leader()
+    pub(crate) fn recently_seen_leader(&self) -> Option<NodeId> {
+        self.raft.recently_seen_leader()
     }
 
     /// Returns the reason that the node must stop, if its core has halted or it was removed from

@@ -72,7 +72,7 @@ impl Raft {
     /// Returns the leader, unless it has been silent for longer than any election timeout.
     ///
     /// A voter forgets such a leader when it campaigns. A learner never does, and must not report that it follows one.
-    pub(crate) fn heard_leader(&self) -> Option<NodeId> {
+    pub(crate) fn recently_seen_leader(&self) -> Option<NodeId> {
         let longest = self.options.longest_election_timeout_after(0);
         match self.last_leader_contact {
             Some((leader, heard_at)) if self.leader == Some(leader) && self.now - heard_at > longest => None,

@@ -70,10 +70,10 @@ fn learner_reports_its_leader_only_while_it_hears_it() {
     add_learner(&mut cores, 2);
     for _ in 0..2 {
         cores.run(100);
-        assert_eq!(cores.raft(n(2)).heard_leader(), Some(n(1)));
+        assert_eq!(cores.raft(n(2)).recently_seen_leader(), Some(n(1)));
         cores.isolate(n(2));
         cores.run(100);
-        assert_eq!(cores.raft(n(2)).heard_leader(), None);
+        assert_eq!(cores.raft(n(2)).recently_seen_leader(), None);
         cores.heal();
     }
 }

@@ -35,7 +35,7 @@ fn forecast_page_lists_results_and_enter_shows_details_of_wrong_one() {
 }
 
 #[test]
-fn details_of_a_member_give_no_yes_for_groups_that_were_not_judged() {
+fn details_of_a_member_give_no_yes_for_groups_that_were_not_checked() {
     let mut screen = Screen::new(120, 40, healthy(5));
     assert!(screen.keys("1<enter>").shows(&["may stop", "yes: writes continue"]), "{}", screen.text());
     for groups in [Ok(Arc::new(GroupList::of(Vec::new()))), Err("no answer".to_owned())] {
